@@ -1,6 +1,8 @@
 from collections.abc import Iterator
 
 import pytest
+from django.contrib.auth.models import User
+from django.test import Client
 from pytest_django import Settings
 
 from gossip.runtime import registry
@@ -13,6 +15,14 @@ from tests.support.fake_node import FakeNode
 def quick_passwords(settings: Settings) -> None:
     """Use a fast password hasher, because Django's default takes a large fraction of a second."""
     settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
+
+
+@pytest.fixture
+def client(admin_user: User) -> Client:
+    """A test client that is logged in as a superuser."""
+    client = Client(headers={"host": "localhost"})
+    client.force_login(admin_user)
+    return client
 
 
 @pytest.fixture

@@ -37,14 +37,6 @@ def name(request: pytest.FixtureRequest) -> str:
     return str(request.param)
 
 
-@pytest.fixture
-def client(admin_user: User) -> Client:
-    """A test client that is logged in as a superuser."""
-    client = Client(headers={"host": "localhost"})
-    client.force_login(admin_user)
-    return client
-
-
 def link(page: str, text: str) -> str:
     """Return the address of the first link with this text."""
     return unescape(re.findall(rf'<a href="([^"]*)"[^>]*>{text}</a>', page)[0])

@@ -45,14 +45,6 @@ def entries(db: None) -> None:
     )
 
 
-@pytest.fixture
-def client(admin_user: User) -> Client:
-    """A test client that is logged in as a superuser."""
-    client = Client(headers={"host": "localhost"})
-    client.force_login(admin_user)
-    return client
-
-
 def listed(client: Client, query: str = "") -> tuple[str, list[str]]:
     """Request the entry list, and return its HTML and the SQL queries that it ran."""
     with CaptureQueriesContext(

@@ -2,7 +2,6 @@
 
 import pytest
 from django.contrib.admin import AdminSite
-from django.test import Client
 from django.urls import path
 
 from gossip.admin.changelist import MAX_ROWS
@@ -37,11 +36,9 @@ urlpatterns = [path("office/", office.urls)]
 
 
 @pytest.fixture
-def client(admin_user, fake):
+def client(client, fake):
     upsert_entries("default", ENTRIES)
     fake.hold(*ENTRIES)
-    client = Client(headers={"host": "localhost"})
-    client.force_login(admin_user)
     return client
 
 

@@ -2,7 +2,6 @@
 
 import pytest
 from django.db import connection
-from django.test import Client
 
 from gossip.admin import changelist
 from gossip.admin.changelist import MAX_ROWS
@@ -15,13 +14,6 @@ pytestmark = pytest.mark.django_db
 
 LIST = "/admin/gossip/entryrow/"
 FAR_FUTURE = 4_000_000_000_000
-
-
-@pytest.fixture
-def client(admin_user):
-    client = Client(headers={"host": "localhost"})
-    client.force_login(admin_user)
-    return client
 
 
 def store(fake, entries):

@@ -10,13 +10,7 @@ from gossip.admin.login_limit import (
     LoginLimit,
     TooManyAttempts,
 )
-
-
-class Clock:
-    now = 1_000.0
-
-    def __call__(self):
-        return self.now
+from tests.client.virtual import Clock
 
 
 def try_login(limit, client, proxy=None):

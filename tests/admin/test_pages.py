@@ -28,14 +28,6 @@ FORGET = f"{MEMBERS}now/members/forget/"
 PAGES = MEMBERS, HISTORY, NODE
 
 
-@pytest.fixture
-def client(admin_user: User) -> Client:
-    """A test client that is logged in as a superuser."""
-    client = Client(headers={"host": "localhost"})
-    client.force_login(admin_user)
-    return client
-
-
 def test_pages_show_members_and_history(client: Client, fake: FakeNode) -> None:
     fake.know("0xa", name="north")
     assert "north" in client.get(MEMBERS).content.decode()

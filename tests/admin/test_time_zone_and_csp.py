@@ -7,7 +7,6 @@ from dataclasses import replace
 import django
 import pytest
 from django.contrib import admin
-from django.test import Client
 from django.urls import path
 from django.utils import timezone
 from django.utils.module_loading import import_string
@@ -23,13 +22,6 @@ ENTRIES = "/admin/gossip/entryrow/"
 ENTRY_PAGES = [ENTRIES, f"{ENTRIES}licence/change/"]
 YEAR_2100 = 4_102_444_800_000
 END_OF_9999 = 253_402_300_799_000
-
-
-@pytest.fixture
-def client(admin_user):
-    client = Client(headers={"host": "localhost"})
-    client.force_login(admin_user)
-    return client
 
 
 def store(fake, expires_at=None):

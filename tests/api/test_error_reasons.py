@@ -22,8 +22,9 @@ from gossip.core.replica.entries import Entry
 from gossip.services import Unavailable
 from gossip.services.batches import STEP
 from gossip.utils.reasons import EFFECTS, HINTS
+from tests.support.child_process import ROOT
 from tests.support.fake_node import FakeNode
-from tests.support.manual import ROOT, text_of
+from tests.support.manual import text_of
 
 TABLE = {
     reason: (statuses.split(", "), effect)

@@ -2,9 +2,6 @@
 
 import asyncio
 import json
-import os
-import subprocess
-import sys
 from contextlib import aclosing
 from pathlib import Path
 from typing import Any
@@ -17,9 +14,9 @@ from gossip import services
 from gossip.api.batches import MAX_BATCH
 from gossip.core.replica.entries import Entry
 from tests.support.asgi import ask, scope
+from tests.support.child_process import checkout_environment, run_python
 from tests.support.fake_node import FakeNode
 
-PROJECT = Path(__file__).parents[2]
 GZIP = {"accept-encoding": "gzip"}
 
 SETTINGS = """
@@ -108,16 +105,8 @@ REQUESTS = {
 def run_site(directory: Path, settings: str) -> Any:
     for name, text in {"settings": settings, "urls": URLS, "policies": POLICIES}.items():
         (directory / f"site_{name}.py").write_text(text)
-    environment = {
-        "PATH": os.environ["PATH"],
-        "PYTHONPATH": str(PROJECT),
-        "DJANGO_SETTINGS_MODULE": "site_settings",
-    }
-    command = [sys.executable, "-c", PROGRAM, *REQUESTS]
-    done = subprocess.run(
-        command, cwd=directory, env=environment, stdout=subprocess.PIPE, check=True
-    )
-    return json.loads(done.stdout)
+    env = checkout_environment(DJANGO_SETTINGS_MODULE="site_settings")
+    return json.loads(run_python("-c", PROGRAM, *REQUESTS, cwd=directory, env=env).stdout)
 
 
 @pytest.fixture(scope="module")

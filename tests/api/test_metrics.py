@@ -2,8 +2,6 @@
 
 import json
 import re
-import subprocess
-import sys
 from collections import Counter
 
 import httpx
@@ -13,8 +11,8 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from gossip.core.stats import COUNTERS, Stats
 from gossip.runtime.instruments import Histogram, LayerCounts
+from tests.support.child_process import ROOT, run_python
 from tests.support.fake_node import FakeNode
-from tests.support.node_process import ROOT
 from tests.support.system import needs_proc
 
 RENAMED_FIELDS = {
@@ -199,7 +197,7 @@ def test_the_prometheus_library_is_not_loaded_before_the_first_use() -> None:
         "import sys, gossipnode.asgi, gossip.api.urls\n"
         "sys.exit('prometheus_client' in sys.modules)"
     )
-    assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
+    run_python("-c", code)
 
 
 async def test_worker_metrics_are_separate_from_metrics_of_serving_process(client, fake):

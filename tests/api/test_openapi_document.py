@@ -2,9 +2,6 @@
 
 import json
 import re
-import subprocess
-import sys
-from pathlib import Path
 
 import httpx
 from openapi_spec_validator import validate
@@ -19,10 +16,10 @@ from gossip.runtime.watch import QUEUED
 from gossip.runtime.watchers import WATCHERS
 from gossip.services import LIMITS
 from tests.api.conftest import Configure
+from tests.support.child_process import ROOT, run_python
 from tests.support.fake_node import FakeNode
 from tests.support.manual import text_of
 
-PROJECT = Path(__file__).parents[2]
 OTHERS = {"/api/docs", "/ws"}
 """Paths that the OpenAPI document omits: the Swagger UI page and the WebSocket endpoint."""
 
@@ -33,9 +30,8 @@ def test_the_openapi_document_is_valid() -> None:
 
 def test_shipped_openapi_document_matches_generated_document() -> None:
     options = "--settings devtools.openapi.settings --fail-on-warn --format openapi-json"
-    command = [sys.executable, "manage.py", "spectacular", *options.split()]
-    made = subprocess.run(command, cwd=PROJECT, stdout=subprocess.PIPE, check=True).stdout
-    shipped = (PROJECT / "gossip" / "api" / "schema" / "openapi.json").read_bytes()
+    made = run_python("manage.py", "spectacular", *options.split()).stdout
+    shipped = (ROOT / "gossip" / "api" / "schema" / "openapi.json").read_bytes()
     assert json.loads(made) == json.loads(shipped), "gossip/api/schema/__init__.py has the command"
 
 

@@ -5,13 +5,12 @@
 - A common mistake works, or raises our own exception, which names the argument.
 """
 
-import subprocess
-import sys
 from contextlib import ExitStack
 
 import pytest
 
-from tests.support.node_process import ROOT, NodeProcess
+from tests.support.child_process import run_python
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
 
 
@@ -27,22 +26,9 @@ def test_generated_arguments_affect_only_their_own_call(tmp_path, layout, fewest
     with ExitStack() as running:
         for each in {"inside": [peer], "beside": [peer, node], "memory": []}[layout]:
             running.enter_context(each)
-        ended = subprocess.run(
-            [
-                sys.executable,
-                "-m",
-                "tests.arguments.caller",
-                layout,
-                f"http://127.0.0.1:{peer_port}",
-            ],
-            cwd=ROOT,
-            env=node.environment() | {"DJANGO_SETTINGS_MODULE": "gossipnode.settings"},
-            capture_output=True,
-            text=True,
-            timeout=280,
-            check=False,
-        )
-    assert ended.returncode == 0, ended.stdout + ended.stderr
+        env = node.environment() | {"DJANGO_SETTINGS_MODULE": "gossipnode.settings"}
+        url = f"http://127.0.0.1:{peer_port}"
+        ended = run_python("-m", "tests.arguments.caller", layout, url, env=env, timeout=280)
     *problems, total = ended.stdout.splitlines()
     assert not problems, "\n".join(problems)
     assert int(total.split()[0]) >= fewest_calls

@@ -1,16 +1,16 @@
 """The admin pages in a site that uses the django-unfold theme."""
 
-import sys
 from contextlib import closing
 from pathlib import Path
 
 import pytest
 from playwright.sync_api import Browser, expect
 
+from tests.support.child_process import run_python
 from tests.support.chromium import Visit
 from tests.support.example_site import Instance, Server, copy
-from tests.support.fork_server import run
 from tests.support.ports import free_port
+from tests.support.temporary_projects import append_to_files
 
 pytestmark = pytest.mark.full
 
@@ -28,15 +28,12 @@ User.objects.create_superuser("operator", password="secret")
 
 def test_gossip_admin_pages_work_with_unfold_theme(browser: Browser, tmp_path: Path) -> None:
     site = copy(tmp_path / "site")
-    with (site / "shop/settings.py").open("a") as settings:
-        settings.write(THEME)
+    append_to_files(site, {"shop/settings.py": THEME})
     # Disable the autoreloader, because its child process would outlive the test.
     shop = Instance(free_port(), site, Server.RUNSERVER)
     runserver = shop.command()
     shop.command = lambda: [*runserver, "--noreload"]
-    command = [sys.executable, "manage.py", "shell", "-c", PREPARE]
-    prepared = run(command, cwd=site, env=shop.environment(), within=60)
-    assert prepared.returncode == 0, prepared.stderr
+    run_python("manage.py", "shell", "-c", PREPARE, cwd=site, env=shop.environment(), warm=True)
     with shop, closing(Visit(browser, shop.port)) as visit:
         page = visit.open("admin/gossip/entryrow/", live=False)
         page.locator("[name=username]").fill("operator")

@@ -1,14 +1,12 @@
 """The shell sessions in docs/reference/cache.md."""
 
 import doctest
-import re
 from typing import Any
 
 import pytest
 from pytest_django import Settings
 
-from tests.support.guide import python_files
-from tests.support.manual import ROOT
+from tests.support.manual import code_blocks, python_files, text_of
 
 PAGE = "docs/reference/cache.md"
 
@@ -18,7 +16,7 @@ def test_shell_examples_print_documented_output(settings: Settings) -> None:
     documented: dict[str, Any] = {}
     exec(python_files(PAGE, "settings.py")[0], documented)
     settings.CACHES = documented["CACHES"]
-    blocks = re.findall(r"```pycon\n(.*?)```", (ROOT / PAGE).read_text(), re.DOTALL)
+    blocks = code_blocks(text_of(PAGE), "pycon")
     examples = doctest.DocTestParser().get_doctest("\n".join(blocks), {}, PAGE, PAGE, 0)
     result = doctest.DocTestRunner().run(examples)
     assert result.attempted > 0

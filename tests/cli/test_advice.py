@@ -4,15 +4,16 @@ import os
 import pty
 import re
 import select
-import subprocess
+from subprocess import PIPE
 
 import pytest
 
 from gossip.utils.explanations import explain_reason, explain_status
 from gossip.utils.reasons import HINTS
 from gossipnode.cli.main import main
+from tests.support.child_process import running_process
 from tests.support.cli_process import COMMAND, WITHIN, Ended, Script, on_terminal
-from tests.support.node_process import NodeProcess
+from tests.support.node_process import NodeProcess, started
 from tests.support.ports import free_port
 from tests.support.shared_node import url
 from tests.support.waiting import eventually
@@ -25,18 +26,16 @@ def unwrapped(text):
 def type_after_prompt(script, text, *arguments):
     """Run the command with a terminal as its input, and type once it has printed something."""
     keyboard, side = pty.openpty()
-    with subprocess.Popen(
-        [*COMMAND, *arguments], env=script.environment, stdin=side, stderr=subprocess.PIPE
-    ) as process:
+    command = [*COMMAND, *arguments]
+    with running_process(command, env=script.environment, stdin=side, stderr=PIPE) as process:
         try:
             assert select.select([process.stderr], [], [], WITHIN)[0], "The command is silent."
             os.write(keyboard, f"{text}\n\x04".encode())
             errors = process.communicate(timeout=WITHIN)[1]
         finally:
-            process.kill()
             os.close(keyboard)
             os.close(side)
-    return Ended(process.returncode, "", errors.decode())
+    return Ended(process.returncode, "", errors)
 
 
 @pytest.mark.parametrize("key", ["typed", "typed=hello"])
@@ -118,12 +117,9 @@ def test_health_shows_remedy_for_each_reason_only_on_terminal(tmp_path):
     settings = {"GOSSIP_BOOTSTRAP_PEERS": f"ws://127.0.0.1:{free_port()}/ws"}
     node = NodeProcess(free_port(), tmp_path / "node", settings=settings)
     script = Script(url(node), tmp_path)
-    node.start()
-    try:
+    with started(node):
         eventually(lambda: "\nbootstrap: " in script("health").output, within=60)
         piped, shown = script("health").output, on_terminal(script.environment, "health").output
-    finally:
-        node.kill()
     advice = explain_reason("bootstrap").advice
     assert advice in unwrapped(shown)
     assert advice not in unwrapped(piped)

@@ -1,9 +1,6 @@
 """Tests that the examples in keys.md work, and that cli.md lists every command and exit code."""
 
 import re
-import shlex
-import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,24 +8,15 @@ import pytest
 
 from gossipnode.cli.exit_codes import ExitCode
 from gossipnode.cli.main import application
-from tests.support.cli_process import COMMAND, environment
-from tests.support.manual import commands, text_of
+from tests.support.cli_process import COMMAND
+from tests.support.manual import code_blocks, commands, text_of
+from tests.support.manual_shell import ManualShell, run_python_example
 from tests.support.node_process import NodeProcess
 from tests.support.shared_node import url
 
 PAGES = ("docs/clients/keys.md",)
 REFERENCE = text_of("docs/reference/cli.md")
-PROGRAMS = re.findall(r"^```python\n(.*?)^```$", text_of(*PAGES), re.MULTILINE | re.DOTALL)
-
-
-@pytest.fixture
-def installed(node: NodeProcess, tmp_path: Path) -> dict[str, str]:
-    """The environment of a shell that finds `gossipnode` and has the URL of this node."""
-    command = tmp_path / "gossipnode"
-    command.write_text(f'#!/bin/sh\nexec {shlex.join(COMMAND)} "$@"\n')
-    command.chmod(0o700)
-    found = environment(GOSSIP_URL=url(node))
-    return found | {"PATH": f"{tmp_path}:{found['PATH']}"}
+PROGRAMS = code_blocks(text_of(*PAGES), "python")
 
 
 def first_column(heading: str) -> Iterator[str]:
@@ -39,39 +27,17 @@ def first_column(heading: str) -> Iterator[str]:
 
 
 @pytest.mark.full
-def test_keys_page_commands_print_documented_output(
-    installed: dict[str, str], tmp_path: Path
-) -> None:
-    variables = ""
-    for command in commands(*PAGES):
-        # The page assigns a shell variable in one command and uses it in later ones.
-        text = command.text.replace("/tmp/", "./")
-        text = text.replace("http://localhost:3001", installed["GOSSIP_URL"])
-        done = subprocess.run(
-            ["bash", "-c", f"{variables}\n{text}"],
-            check=False,
-            cwd=tmp_path,
-            env=installed,
-            capture_output=True,
-            text=True,
-            timeout=60,
-        )
-        assert done.returncode == 0, f"{text}\n{done.stderr}"
-        assert command.shows(done.stdout), f"{command}\n{done.stdout}"
-        if re.match(r"[a-z]+=", text):
-            variables = text
+def test_keys_page_commands_print_documented_output(node: NodeProcess, tmp_path: Path) -> None:
+    with ManualShell(tmp_path, GOSSIP_URL=url(node)) as shell:
+        shell.install("gossipnode", COMMAND)
+        shell.replacements = {"/tmp/": "./", "http://localhost:3001": url(node)}
+        for command in commands(*PAGES):
+            shell.run(command)
 
 
-def test_keys_page_python_examples_print_documented_output(installed: dict[str, str]) -> None:
+def test_keys_page_python_examples_print_documented_output(node: NodeProcess) -> None:
     for program in PROGRAMS:
-        expected = re.findall(r"print\(.*\)  # (.*)$", program, re.MULTILINE)
-        assert expected
-        with subprocess.Popen(
-            [sys.executable, "-u", "-c", program], env=installed, stdout=subprocess.PIPE, text=True
-        ) as process:
-            assert process.stdout is not None
-            assert [process.stdout.readline().strip() for _ in expected] == expected
-            process.kill()
+        run_python_example(program, {"GOSSIP_URL": url(node)})
 
 
 def test_cli_reference_lists_every_command() -> None:

@@ -1,6 +1,5 @@
 """Django's management commands under their `gossipnode` names, outside a checkout."""
 
-import subprocess
 from pathlib import Path
 
 import pytest
@@ -9,8 +8,9 @@ from gossip.conf.cluster_key import read_key
 from gossip.stores.location import SQLITE_FILE
 from gossipnode.cli.django_commands import DJANGO_COMMANDS
 from gossipnode.cli.main import main
-from tests.support.cli_process import COMMAND, Script, environment
-from tests.support.node_process import NodeProcess
+from tests.support.child_process import checkout_environment, start_process
+from tests.support.cli_process import COMMAND, Script
+from tests.support.node_process import NodeProcess, started
 from tests.support.ports import free_port
 from tests.support.shared_node import url
 
@@ -20,22 +20,16 @@ class Installed(NodeProcess):
 
     def start(self) -> None:
         self.data_dir.mkdir(exist_ok=True)
-        with self.open_output() as output:
-            self._process = subprocess.Popen(
-                [*COMMAND, "run"],
-                cwd=self.data_dir,
-                env=environment(**self.settings, PORT=str(self.port)),
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=subprocess.STDOUT,
-            )
+        env = checkout_environment(**self.settings, PORT=str(self.port))
+        self._process = start_process(
+            [*COMMAND, "run"], cwd=self.data_dir, env=env, log=self.output
+        )
 
 
 def test_run_backup_export_and_import_work_without_checkout(tmp_path: Path) -> None:
     port = free_port()
     node = Installed(port, tmp_path / "node", settings={"GOSSIP_URL": f"http://localhost:{port}"})
-    node.start()
-    try:
+    with started(node):
         node.wait_ready()
         here = Script(url(node), node.data_dir, PORT=str(port))
         assert here("set", "moved", "value").code == 0
@@ -47,8 +41,6 @@ def test_run_backup_export_and_import_work_without_checkout(tmp_path: Path) -> N
         assert node.stop() == 0
         # `GOSSIP_URL` is meant for clients, so the node must not warn that it is unknown.
         assert "GOSSIP_URL" not in node.tail()
-    finally:
-        node.kill()
     there = Script(url(node), tmp_path, GOSSIP_DATA_DIR=str(tmp_path / "other"))
     imported = there("import", "-", given=exported.output)
     assert imported.code == 0

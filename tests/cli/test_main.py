@@ -1,8 +1,6 @@
 """The command `gossipnode` as a whole: start, help, errors and completion."""
 
 import re
-import subprocess
-import sys
 import tomllib
 from importlib import import_module
 from pathlib import Path
@@ -11,8 +9,9 @@ import pytest
 
 from gossip import __version__
 from gossipnode.cli.main import application, main
-from tests.support.cli_process import Ended, Script, environment, on_terminal
-from tests.support.node_process import ROOT, NodeProcess
+from tests.support.child_process import ROOT, checkout_environment, run_command, run_python
+from tests.support.cli_process import COMMAND, Ended, Script, on_terminal
+from tests.support.node_process import NodeProcess
 
 
 def loaded(script: Script, *arguments: str) -> set[str]:
@@ -21,15 +20,7 @@ def loaded(script: Script, *arguments: str) -> set[str]:
         "import sys; from gossipnode.cli.main import main; main(sys.argv[1:])\n"
         "sys.stderr.write(' '.join({name.partition('.')[0] for name in sys.modules}))"
     )
-    done = subprocess.run(
-        [sys.executable, "-c", program, *arguments],
-        check=True,
-        cwd=script.directory,
-        env=script.environment,
-        capture_output=True,
-        text=True,
-        timeout=60,
-    )
+    done = run_python("-c", program, *arguments, cwd=script.directory, env=script.environment)
     return set(done.stderr.split())
 
 
@@ -104,19 +95,8 @@ def test_invalid_arguments_print_one_line_error(
 def test_full_disk_on_stdout_prints_one_line_error(script: Script, node: NodeProcess) -> None:
     node.client.set("full", 1)
     with Path("/dev/full").open("w") as full:
-        done = subprocess.run(
-            [sys.executable, "-m", "gossipnode", "get", "full"],
-            check=False,
-            env=script.environment,
-            stdout=full,
-            stderr=subprocess.PIPE,
-            text=True,
-            timeout=60,
-        )
-    assert (done.returncode, done.stderr) == (
-        1,
-        "gossipnode: No space left on device\n",
-    )
+        done = run_command([*COMMAND, "get", "full"], env=script.environment, stdout=full, status=1)
+    assert done.stderr == "gossipnode: No space left on device\n"
 
 
 @pytest.mark.parametrize(
@@ -141,18 +121,11 @@ def test_shell_completion_offers_commands_options_and_keys(
         "other",
     ):
         node.client.set(key, 1)
-    asked = environment(
+    asked = checkout_environment(
         GOSSIP_URL=script.environment["GOSSIP_URL"],
         _GOSSIPNODE_COMPLETE="complete_bash",
         COMP_WORDS=typed,
         COMP_CWORD=str(len(typed.split()) - 1),
     )
-    done = subprocess.run(
-        [sys.executable, "-m", "gossipnode"],
-        check=False,
-        env=asked,
-        capture_output=True,
-        text=True,
-        timeout=60,
-    )
+    done = run_python("-m", "gossipnode", env=asked, status=None)
     assert done.stdout.split() == offered

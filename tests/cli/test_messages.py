@@ -1,26 +1,23 @@
 """`gossipnode tag`, `send`, `listen` and `ask`, as scripts use them."""
 
 import json
-import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from gossipnode.client import Client
+from tests.support.child_process import Process
 from tests.support.cli_process import Ended, Script
 from tests.support.node_process import NodeProcess
 from tests.support.shared_node import url
 
 
 @contextmanager
-def listening(script: Script, *arguments: str) -> Iterator["subprocess.Popen[str]"]:
+def listening(script: Script, *arguments: str) -> Iterator[Process]:
     """Start `listen`, wait until it prints "listening", and kill it when the block ends."""
     with script.start("listen", *arguments) as process:
-        try:
-            assert process.stderr is not None
-            assert process.stderr.readline() == "gossipnode: listening\n"
-            yield process
-        finally:
-            process.kill()
+        assert process.stderr is not None
+        assert process.stderr.readline() == "gossipnode: listening\n"
+        yield process
 
 
 def test_tag_command_sets_and_prints_tags_and_members_filters_by_tag(

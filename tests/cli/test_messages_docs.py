@@ -1,20 +1,20 @@
 """Tests that the examples in discovery.md and messages.md work in an authenticated cluster."""
 
-import re
-import shlex
-import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
+from subprocess import PIPE
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from gossipnode.client import Client
-from tests.support.cli_process import COMMAND, Script, environment
+from tests.support.child_process import Process, clean_environment, running_process
+from tests.support.cli_process import COMMAND, Script
 from tests.support.cluster import Cluster
-from tests.support.manual import commands, text_of
+from tests.support.manual import code_blocks, commands, named_python_files, text_of
+from tests.support.manual_shell import ManualShell, run_python_example
 from tests.support.node_process import NodeProcess
 from tests.support.shared_node import url
 from tests.support.waiting import eventually
@@ -22,8 +22,7 @@ from tests.support.waiting import eventually
 pytestmark = pytest.mark.full
 
 PAGES = ("docs/clients/discovery.md", "docs/clients/messages.md")
-TEXT = text_of(*PAGES)
-PROGRAMS = dict(re.findall(r"^```python\n# (\S+)\n(.*?)^```$", TEXT, re.MULTILINE | re.DOTALL))
+PROGRAMS = dict(named_python_files(text_of(*PAGES)))
 
 
 @pytest.fixture(scope="module")
@@ -37,41 +36,21 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 def test_documented_commands_print_documented_output(cluster: Cluster, tmp_path: Path) -> None:
-    installed = tmp_path / "gossipnode"
-    installed.write_text(f'#!/bin/sh\nexec {shlex.join(COMMAND)} "$@"\n')
-    installed.chmod(0o700)
-    variables = environment(GOSSIP_URL=url(cluster.nodes[0]))
-    variables["PATH"] = f"{tmp_path}:{variables['PATH']}"
-    typed = commands(*PAGES)
-    lines = [f"{each.text.replace('/tmp/', './')}\necho '<next>'" for each in typed]
-    done = subprocess.run(
-        ["bash", "-ec", "\n".join(["trap 'kill $(jobs -p) 2>&- || true' EXIT", *lines])],
-        check=False,
-        cwd=tmp_path,
-        env=variables,
-        capture_output=True,
-        text=True,
-        timeout=60,
-    )
-    assert done.returncode == 0, done.stderr
-    for command, output in zip(typed, done.stdout.split("<next>")[:-1], strict=True):
-        assert command.shows(output), f"{command}\n{output}"
+    with ManualShell(tmp_path, GOSSIP_URL=url(cluster.nodes[0])) as shell:
+        shell.install("gossipnode", COMMAND)
+        shell.replacements = {"/tmp/": "./"}
+        for command in commands(*PAGES):
+            shell.run(command)
 
 
 @pytest.mark.parametrize("page", PAGES)
 def test_python_example_prints_documented_output(cluster: Cluster, page: str) -> None:
-    [program] = re.findall(r"^```python\n(from .*?)^```$", text_of(page), re.MULTILINE | re.DOTALL)
-    [expected] = re.findall(r"print\(.*\)  # (.*)$", program, re.MULTILINE)
-    variables = environment(GOSSIP_URL=url(cluster.nodes[1]))
-    with subprocess.Popen(
-        [sys.executable, "-u", "-c", program], env=variables, stdout=subprocess.PIPE, text=True
-    ) as process:
-        assert process.stdout is not None
-        printed = process.stdout.readline().strip()
-        process.kill()
+    [program] = code_blocks(text_of(page), "python", "from ")
     with Client(url(cluster.nodes[1])) as client:
-        client.untag("shop")
-    assert printed == expected
+        try:
+            run_python_example(program, {"GOSSIP_URL": url(cluster.nodes[1])})
+        finally:
+            client.untag("shop")
 
 
 def test_signing_example_collects_three_signatures_despite_dead_and_faulty_signers(
@@ -82,17 +61,10 @@ def test_signing_example_collects_three_signatures_despite_dead_and_faulty_signe
     ids = [node.client.node_id() for node in cluster]
     with ExitStack() as stack:
 
-        def start(node: NodeProcess, program: str, *arguments: str) -> "subprocess.Popen[str]":
-            process = subprocess.Popen(
-                [sys.executable, "-c", program, *arguments],
-                env=environment(GOSSIP_URL=url(node)),
-                stdout=subprocess.PIPE,
-                stderr=subprocess.PIPE,
-                text=True,
-            )
-            stack.enter_context(process)
-            stack.callback(process.kill)
-            return process
+        def start(node: NodeProcess, program: str, *arguments: str) -> Process:
+            command = [sys.executable, "-c", program, *arguments]
+            env = clean_environment(GOSSIP_URL=url(node))
+            return stack.enter_context(running_process(command, env=env, stdout=PIPE, stderr=PIPE))
 
         asker, dead = cluster.nodes[0], cluster.nodes[4]
         programs = (confused, honest, honest, honest, honest)

@@ -6,7 +6,8 @@ import pytest
 
 from gossipnode.cli.exit_codes import Failure
 from gossipnode.cli.output import as_json, in_line, parsed
-from tests.support.cli_process import Script, environment, on_terminal
+from tests.support.child_process import checkout_environment
+from tests.support.cli_process import Script, on_terminal
 from tests.support.node_process import NodeProcess
 from tests.support.shared_node import url
 
@@ -32,7 +33,7 @@ def test_commands_escape_control_characters_on_terminal(
 ) -> None:
     key = f"hostile/{HOSTILE}"
     node.client.set(key, HOSTILE)
-    asked = environment(GOSSIP_URL=url(node))
+    asked = checkout_environment(GOSSIP_URL=url(node))
     for arguments in (
         ["list", "hostile/"],
         ["list", "hostile/", "--json"],

@@ -1,13 +1,13 @@
 """`gossipnode token`."""
 
 import json
-import subprocess
 import tomllib
 from hashlib import sha256
 
 import pytest
 
-from tests.support.cli_process import COMMAND, Script, environment
+from tests.support.child_process import checkout_environment, run_command
+from tests.support.cli_process import COMMAND, Script
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.shared_node import url
@@ -44,10 +44,10 @@ def test_invalid_token_name_is_rejected(command, name):
 def test_token_is_not_created_if_stdout_and_stderr_go_to_same_file(tmp_path):
     file = tmp_path / "tokens.toml"
     with file.open("a") as both:
-        command = [*COMMAND, "token", "shop"]
-        code = subprocess.call(command, cwd=tmp_path, env=environment(), stdout=both, stderr=both)
+        options = {"cwd": tmp_path, "env": checkout_environment(), "stdout": both, "stderr": both}
+        run_command([*COMMAND, "token", "shop"], status=1, **options)
     [line] = file.read_text().splitlines()
-    assert (code, "Redirect only standard output" in line) == (1, True)
+    assert "Redirect only standard output" in line
 
 
 def test_generated_token_scope_is_enforced_for_import_and_dry_run(tmp_path):

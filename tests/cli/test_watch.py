@@ -6,25 +6,24 @@ import os
 import pty
 import select
 import signal
-import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from shlex import quote
+from subprocess import PIPE
 
 import pytest
 
 from gossipnode.client import Client, Write
+from tests.support.child_process import Process, run_command, running_process
 from tests.support.cli_process import COMMAND, Script
 from tests.support.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 
 @contextmanager
-def waiting(
-    script: Script, node: NodeProcess, *arguments: str
-) -> Iterator["subprocess.Popen[str]"]:
+def waiting(script: Script, node: NodeProcess, *arguments: str) -> Iterator[Process]:
     """Start a command, wait until the node counts it as a watcher, and kill it afterwards.
 
     This also checks that the command doesn't poll, because it would then not count as a watcher.
@@ -32,11 +31,8 @@ def waiting(
     # Wait until the node has noticed that the previous test's command is gone.
     eventually(lambda: node.client.stats()["watchers"] == 0)
     with script.start(*arguments) as process:
-        try:
-            eventually(lambda: node.client.stats()["watchers"] > 0)
-            yield process
-        finally:
-            process.kill()
+        eventually(lambda: node.client.stats()["watchers"] > 0)
+        yield process
 
 
 def test_once_option_makes_watch_exit_after_first_change(script: Script, node: NodeProcess) -> None:
@@ -240,15 +236,11 @@ def test_watch_as_container_init_does_not_wait_for_zombie_orphans(
     words = [sys.executable, "-c", f"{adopt}; os.execv(sys.argv[1], sys.argv[1:])", *COMMAND]
     is_awaited = "grep -q ^State:.S /proc/$PPID/status"
     program = f"sh -c 'sleep 60 & until {is_awaited}; do :; done; kill $PPID; exec sleep 60'"
-    done = subprocess.run(
-        [*words, "watch", "orphan/", "--current", "--exec", program],
-        env=script.environment,
-        start_new_session=True,
-        capture_output=True,
-        timeout=60,
-        check=False,
+    command = [*words, "watch", "orphan/", "--current", "--exec", program]
+    done = run_command(
+        command, env=script.environment, start_new_session=True, timeout=60, status=None
     )
-    assert (done.returncode, done.stderr) == (128 + signal.SIGTERM, b"")
+    assert (done.returncode, done.stderr) == (128 + signal.SIGTERM, "")
 
 
 def test_exec_program_can_read_from_terminal(script: Script, node: NodeProcess) -> None:
@@ -259,18 +251,12 @@ def test_exec_program_can_read_from_terminal(script: Script, node: NodeProcess) 
     words = ["setsid", "-wc", *COMMAND, "watch", "terminal/", "--current", "--once"]
     os.write(screen, b"secret\n")
     try:
-        done = subprocess.run(
-            [*words, "--exec", program],
-            env=script.environment,
-            stdin=side,
-            capture_output=True,
-            timeout=30,
-            check=False,
-        )
+        command = [*words, "--exec", program]
+        done = run_command(command, env=script.environment, stdin=side, timeout=30)
     finally:
         os.close(screen)
         os.close(side)
-    assert (done.returncode, done.stdout) == (0, b"got secret\n")
+    assert done.stdout == "got secret\n"
 
 
 def test_debounced_watch_runs_program_for_initial_listing_even_if_listing_is_empty(
@@ -359,11 +345,8 @@ def test_signal_while_exec_child_is_starting_terminates_child(script, node, numb
     code = SIGNAL_DURING_START.format(name=number.name)
     command = [sys.executable, "-c", code, "watch", "starting/", "--exec", "sleep 60"]
     eventually(lambda: node.client.stats()["watchers"] == 0)
-    with subprocess.Popen(command, env=script.environment, stdout=subprocess.PIPE) as process:
-        try:
-            eventually(lambda: node.client.stats()["watchers"] > 0)
-            node.client.set("starting/a", number.name)
-            assert process.wait(30) == status
-            assert not Path(f"/proc/{int(process.stdout.readline())}").exists()
-        finally:
-            process.kill()
+    with running_process(command, env=script.environment, stdout=PIPE) as process:
+        eventually(lambda: node.client.stats()["watchers"] > 0)
+        node.client.set("starting/a", number.name)
+        assert process.wait(30) == status
+        assert not Path(f"/proc/{int(process.stdout.readline())}").exists()

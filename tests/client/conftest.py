@@ -9,6 +9,7 @@ import pytest
 
 from gossipnode.client import AsyncClient, Client
 from tests.client.servers import Server, serving
+from tests.support.cluster import Cluster
 from tests.support.shared_node import node
 
 __all__ = ["node"]
@@ -57,6 +58,13 @@ def connect(request: pytest.FixtureRequest) -> Iterator[Connect]:
             return client
 
         yield make
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """Two real nodes that the tests of a module share."""
+    with Cluster(tmp_path_factory.mktemp("cluster"), 2) as nodes:
+        yield nodes
 
 
 @pytest.fixture

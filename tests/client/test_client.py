@@ -1,8 +1,6 @@
 """Tests `Client` and `AsyncClient` against a real node."""
 
 import asyncio
-import subprocess
-import sys
 
 import pytest
 
@@ -19,8 +17,9 @@ from gossipnode.client import (
 )
 from gossipnode.client.endpoints import PAGE
 from tests.client.conftest import Connect
+from tests.support.child_process import clean_environment, run_python
 from tests.support.closed_port import CLOSED
-from tests.support.node_process import ROOT, NodeProcess, clean_environment
+from tests.support.node_process import NodeProcess
 from tests.support.shared_node import url
 
 
@@ -179,15 +178,7 @@ def test_client_works_without_django(node: NodeProcess) -> None:
         "with Client() as client: print(client.set('free', 1).value)\n"
         "print(sorted(name for name in sys.modules if name.startswith('gossip.')))"
     )
-    done = subprocess.run(
-        [sys.executable, "-c", program],
-        check=True,
-        cwd=ROOT,
-        env=clean_environment() | {"GOSSIP_URL": url(node)},
-        capture_output=True,
-        text=True,
-        timeout=60,
-    )
+    done = run_python("-c", program, env=clean_environment(GOSSIP_URL=url(node)))
     loaded = [
         "gossip.version",
         "gossip.utils",

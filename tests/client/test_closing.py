@@ -16,6 +16,7 @@ from gossipnode.client.connections import AsyncConnections, Connections
 from tests.client.servers import serving
 from tests.support.certificate import certified
 from tests.support.shared_node import url
+from tests.support.waiting import until
 
 PROMPTLY = 3.0
 """The seconds within which a stream must end after `close()`, well below its own timeouts."""
@@ -111,12 +112,6 @@ async def outcome_of_closing(client, begin, is_blocked):
         await asyncio.wait_for(task, PROMPTLY)
     await until(lambda: outcome, PROMPTLY)
     return outcome[0]
-
-
-async def until(condition, seconds):
-    async with asyncio.timeout(seconds):
-        while not condition():
-            await asyncio.sleep(0.01)
 
 
 @pytest.mark.parametrize("scheme", ["http", "https"])

@@ -5,7 +5,7 @@ The tests use real nodes, and fake responses from older nodes and from proxies.
 
 import json
 import pickle
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -41,12 +41,6 @@ WRITES: dict[str, Callable[[Client, str, Any], object]] = {
     "delete_prefix": lambda client, key, copies: client.delete_prefix(key, copies=copies),
     "merge": lambda client, key, copies: client.merge([line(key)], copies=copies),
 }
-
-
-@pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with Cluster(tmp_path_factory.mktemp("copies"), 2) as nodes:
-        yield nodes
 
 
 def prepared(cluster: Cluster, key: str) -> str:

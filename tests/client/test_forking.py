@@ -1,11 +1,9 @@
 """Both clients in a process that forks."""
 
-import subprocess
-import sys
-
 import pytest
 
-from tests.support.node_process import ROOT, NodeProcess, clean_environment
+from tests.support.child_process import run_python
+from tests.support.node_process import NodeProcess
 
 PROGRAM = """
 import asyncio, os, sys, traceback
@@ -57,14 +55,6 @@ def test_forked_children_do_not_use_or_close_parent_connections(
     # Use an IP address. asyncio would resolve a host name in a thread, and Python 3.12 warns when a
     # process with threads forks.
     url = f"http://127.0.0.1:{node.port}"
-    done = subprocess.run(
-        [sys.executable, "-c", PROGRAM, kind, url],
-        check=False,
-        cwd=ROOT,
-        env=clean_environment(),
-        capture_output=True,
-        text=True,
-        timeout=30,
-    )
+    done = run_python("-c", PROGRAM, kind, url, timeout=30, status=None)
     # An empty stderr shows that the watch stayed connected, because reconnecting logs a warning.
     assert (done.stdout, done.stderr) == ("seen by both 3\n", "")

@@ -3,8 +3,6 @@
 import asyncio
 import shutil
 import sqlite3
-import subprocess
-import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
@@ -16,11 +14,11 @@ import pytest
 
 from gossipnode.client import AsyncClient, Change, Client, Gap, Message, Unavailable
 from tests.support import earlier_releases
+from tests.support.child_process import ROOT, run_python
 from tests.support.cli_process import Script
 from tests.support.cluster import Cluster
-from tests.support.git_revision import ROOT
 from tests.support.network_fault_proxy import Network
-from tests.support.node_process import NodeProcess, clean_environment
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port, free_ports
 from tests.support.shared_node import url
 from tests.support.waiting import eventually
@@ -249,22 +247,8 @@ def test_client_and_node_are_compatible_with_release_0_2(tmp_path: Path, old: st
     source = code if old == "client" else ROOT
     with node:
         # With two URLs, the client also probes and asks for heartbeats.
-        command = [
-            sys.executable,
-            "-c",
-            PROGRAM,
-            f"{url(node)},{url(node).replace('localhost', '127.0.0.1')}",
-        ]
-        ended = subprocess.run(
-            command,
-            cwd=source,
-            env=clean_environment(),
-            capture_output=True,
-            text=True,
-            timeout=60,
-            check=False,
-        )
-    assert ended.returncode == 0, ended.stderr
+        urls = f"{url(node)},{url(node).replace('localhost', '127.0.0.1')}"
+        ended = run_python("-c", PROGRAM, urls, cwd=source)
     assert Path(ended.stdout.strip()).is_relative_to(source)
 
 

@@ -1,6 +1,5 @@
 """Tests tags, messages and queries with both clients, against two real nodes."""
 
-from collections.abc import Iterator
 from itertools import islice
 
 import pytest
@@ -22,12 +21,6 @@ from tests.support.shared_node import url
 from tests.support.waiting import eventually
 
 DEAD = f"http://127.0.0.1:{CLOSED}"
-
-
-@pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with Cluster(tmp_path_factory.mktemp("messages"), 2) as nodes:
-        yield nodes
 
 
 def heard(item: Message | Gap) -> Message:

@@ -10,7 +10,7 @@ import pytest
 from gossipnode.client import Client, Unreachable
 from tests.client.conftest import Connect
 from tests.support.closed_port import CLOSED
-from tests.support.node_process import NodeProcess
+from tests.support.node_process import NodeProcess, started
 from tests.support.ports import free_port
 from tests.support.shared_node import url
 from tests.support.waiting import eventually
@@ -56,8 +56,7 @@ def test_on_synced_waits_until_new_node_has_caught_up(
             if change.value == 2:
                 return
 
-    new.start()
-    try:
+    with started(new):
         (thread := Thread(target=follow, daemon=True)).start()
         eventually(lambda: seen or "(provisional)" in caplog.text, within=60)
         assert seen == []
@@ -65,8 +64,6 @@ def test_on_synced_waits_until_new_node_has_caught_up(
             eventually(lambda: seen == [1, "synced"], within=60)
             new.client.set("k", 2)
             thread.join(30)
-    finally:
-        new.kill()
 
 
 @pytest.mark.parametrize("seconds", [0, 0.3])

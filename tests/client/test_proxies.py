@@ -5,13 +5,11 @@ server as 0.0.0.0, which also reaches this machine but isn't a loopback address.
 """
 
 import os
-import subprocess
-import sys
 
 import pytest
 
 from gossipnode.client.address import options
-from tests.support.node_process import ROOT, clean_environment
+from tests.support.child_process import clean_environment, run_python
 
 PROXY = "http://proxy.example:3128"
 
@@ -118,13 +116,7 @@ def test_only_urls_outside_no_proxy_ip_range_use_proxy(monkeypatch, connect, ser
 def test_command_does_not_send_token_to_bypassed_proxy(server, other_server):
     # 0.0.0.1/8 is a range that contains the server's address without naming it.
     variables = {"http_proxy": other_server.url, "no_proxy": "0.0.0.1/8", "GOSSIP_TOKEN": "secret"}
-    done = subprocess.run(
-        [sys.executable, "-m", "gossipnode", "get", "k", "--url", address(server)],
-        check=True,
-        cwd=ROOT,
-        env=clean_environment() | variables,
-        capture_output=True,
-        timeout=30,
-    )
-    assert (done.stdout, other_server.requests) == (b"1\n", [])
+    env = clean_environment(**variables)
+    done = run_python("-m", "gossipnode", "get", "k", "--url", address(server), env=env, timeout=30)
+    assert (done.stdout, other_server.requests) == ("1\n", [])
     assert [each.authorization for each in server.requests] == ["Bearer secret"]

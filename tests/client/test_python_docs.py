@@ -1,19 +1,16 @@
 """Runs the examples in docs/reference/python.md."""
 
-import re
-import subprocess
-import sys
 from pathlib import Path
 
-from tests.support.cli_process import environment
-from tests.support.manual import text_of
+from tests.support.child_process import checkout_environment, run_python
+from tests.support.manual import code_blocks, printed_lines, text_of
+from tests.support.manual_shell import run_python_example
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.shared_node import url
+from tests.support.temporary_projects import append_to_files
 
-PROGRAMS = re.findall(
-    r"^```python\n(.*?)^```$", text_of("docs/reference/python.md"), re.MULTILINE | re.DOTALL
-)
+PROGRAMS = code_blocks(text_of("docs/reference/python.md"), "python")
 SERVICES_PROGRAMS = [program for program in PROGRAMS if "from gossip import" in program]
 CLIENT_PROGRAMS = [program for program in PROGRAMS if program not in SERVICES_PROGRAMS]
 CALL_VIEW = """
@@ -22,50 +19,17 @@ print(asyncio.run(start_sale(None)).content.decode())  # {"discount": 10}
 """
 
 
-def expected_output(program: str) -> list[str]:
-    """Return the comments that follow the program's `print()` calls."""
-    lines = re.findall(r"print\(.*\)  # (.*)$", program, re.MULTILINE)
-    assert lines
-    return lines
-
-
 def test_services_examples_print_documented_output(tmp_path: Path) -> None:
-    start = [sys.executable, "-m", "django", "startproject", "shop", tmp_path]
-    subprocess.run(start, env=environment(), check=True)
-    with (tmp_path / "shop/settings.py").open("a") as settings:
-        settings.write('INSTALLED_APPS += ["gossip"]\n')
+    run_python("-m", "django", "startproject", "shop", tmp_path)
+    append_to_files(tmp_path, {"shop/settings.py": 'INSTALLED_APPS += ["gossip"]'})
     program = "\n".join([*SERVICES_PROGRAMS, CALL_VIEW])
-    done = subprocess.run(
-        [
-            sys.executable,
-            "manage.py",
-            "shell",
-            "--verbosity",
-            "0",
-            "-c",
-            f"exec({program!r}, {{}})",
-        ],
-        cwd=tmp_path,
-        env=environment(PORT=str(free_port())),
-        capture_output=True,
-        text=True,
-        timeout=120,
-        check=False,
-    )
-    assert done.returncode == 0, done.stderr
-    assert done.stdout.splitlines() == expected_output(program)
+    arguments = "shell", "--verbosity", "0", "-c", f"exec({program!r}, {{}})"
+    env = checkout_environment(PORT=str(free_port()))
+    done = run_python("manage.py", *arguments, cwd=tmp_path, env=env)
+    assert done.stdout.splitlines() == printed_lines(program)
 
 
 def test_client_examples_print_documented_output(node: NodeProcess) -> None:
     assert CLIENT_PROGRAMS
     for program in CLIENT_PROGRAMS:
-        expected = expected_output(program)
-        command = [sys.executable, "-u", "-c", program.replace("http://localhost:3001", url(node))]
-        with subprocess.Popen(
-            command, env=environment(), stdout=subprocess.PIPE, text=True
-        ) as process:
-            assert process.stdout is not None
-            printed = [process.stdout.readline().strip() for _ in expected]
-            # The example of `watch()` never ends.
-            process.kill()
-        assert printed == expected
+        run_python_example(program.replace("http://localhost:3001", url(node)), {})

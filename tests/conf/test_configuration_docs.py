@@ -8,8 +8,8 @@ import pytest
 
 from gossip.conf import load, load_given, redis_url
 from gossip.conf.variables import VARIABLES, differing, engine_digests
+from tests.support.child_process import ROOT
 
-ROOT = Path(__file__).parents[2]
 MANUAL = (ROOT / "docs" / "reference" / "settings.md").read_text()
 EXAMPLE = (ROOT / ".env.example").read_text()
 

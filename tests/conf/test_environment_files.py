@@ -2,7 +2,6 @@
 
 import os
 import re
-import subprocess
 from pathlib import Path
 
 import pytest
@@ -10,8 +9,8 @@ import pytest
 from gossip.conf import load
 from gossip.conf.databases import Database
 from gossip.conf.loading import unread_dotenv
+from tests.support.child_process import ROOT, run_command
 
-ROOT = Path(__file__).parents[2]
 NODE = "docs/deployment/node.env"
 
 
@@ -30,12 +29,8 @@ def test_shell_and_systemd_read_same_values_from_example_files(file: str, tmp_pa
     written = settings(file)
     copy = tmp_path / "node.env"
     copy.write_text("".join(f"{name}={value}\n" for name, value in written.items()))
-    sourced = subprocess.run(
-        ["env", "-i", "/bin/sh", "-c", "set -a; . ./node.env; set +a; /usr/bin/env"],
-        cwd=tmp_path,
-        check=True,
-        capture_output=True,
-        text=True,
+    sourced = run_command(
+        ["env", "-i", "/bin/sh", "-c", "set -a; . ./node.env; set +a; /usr/bin/env"], cwd=tmp_path
     ).stdout.splitlines()
     assert {f"{name}={as_systemd(value)}" for name, value in written.items()} <= set(sourced)
 

@@ -3,8 +3,6 @@
 import base64
 import os
 import random
-import subprocess
-import sys
 import uuid
 from pathlib import Path
 
@@ -20,7 +18,7 @@ from gossip.stores.identity import resolve
 from gossip.transport.tls import PeerTls, server_tls
 from gossipnode.client import BadRequest, Client
 from tests.support.certificate import certified
-from tests.support.node_process import ROOT
+from tests.support.child_process import ROOT, run_python
 
 RNG = random.Random(1)
 BODY = base64.b64encode(RNG.randbytes(120)).decode()
@@ -151,14 +149,8 @@ print(ascii([node.node_name, node.tags["city"]]))
 """
     environ = {"LC_ALL": "C", "PYTHONCOERCECLOCALE": "0", "PYTHONUTF8": "0"}
     environ |= {"GOSSIP_NODE_NAME": "Köln", "GOSSIP_TAGS": "city=Köln", "GOSSIP_DATA_DIR": "Köln"}
-    done = subprocess.run(
-        [sys.executable, "-c", program],
-        env={name: text.encode() for name, text in environ.items()} | {"PYTHONPATH": str(ROOT)},
-        cwd=tmp_path,
-        capture_output=True,
-        text=True,
-        check=False,
-    )
+    env = {name: text.encode() for name, text in environ.items()} | {"PYTHONPATH": str(ROOT)}
+    done = run_python("-c", program, env=env, cwd=tmp_path)
     assert done.stdout.strip() == ascii(["Köln", "Köln"]), done.stderr
     assert os.listdir(bytes(tmp_path)) == ["Köln".encode()]  # noqa: PTH208
 

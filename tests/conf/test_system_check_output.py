@@ -1,22 +1,14 @@
 """The output that an operator sees when `manage.py check` runs with incorrect settings."""
 
 import subprocess
-import sys
 from pathlib import Path
 
-from tests.support.node_process import ROOT, clean_environment
+from tests.support.child_process import ROOT, clean_environment, run_python
 
 
 def check(cwd: Path, **environ: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [sys.executable, str(ROOT / "manage.py"), "check"],
-        check=False,
-        cwd=cwd,
-        env=clean_environment() | environ,
-        text=True,
-        capture_output=True,
-        timeout=60,
-    )
+    env = clean_environment(**environ)
+    return run_python(ROOT / "manage.py", "check", cwd=cwd, env=env, status=None)
 
 
 def test_invalid_setting_exits_with_one_line_error(tmp_path: Path) -> None:

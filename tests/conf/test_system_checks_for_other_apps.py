@@ -1,7 +1,6 @@
 """System checks for third-party apps and `RedisChannelLayer` in a site that has a node."""
 
 import asyncio
-import sys
 from pathlib import Path
 from typing import Any
 
@@ -11,9 +10,8 @@ from channels_redis.core import RedisChannelLayer
 from django.core.checks import run_checks
 from pytest_django import Settings
 
-from tests.support.fork_server import run
-from tests.support.guide import python_files
-from tests.support.node_process import ROOT, clean_environment
+from tests.support.child_process import ROOT, clean_environment, run_python
+from tests.support.manual import python_files
 from tests.support.redis_server import valkey
 
 OURS = {"BACKEND": "gossip.cache.GossipCache"}
@@ -76,14 +74,8 @@ def checked(tmp_path: Path, app: str | None, given: dict[str, Any]) -> str:
         + ([app] if app else []),
     }
     (tmp_path / "shop.py").write_text(f"globals().update({given!r})")
-    env = clean_environment() | {
-        "DJANGO_SETTINGS_MODULE": "shop",
-        "PYTHONPATH": f"{ROOT}:{tmp_path}",
-    }
-    ended = run([sys.executable, "-m", "django", "check"], cwd=tmp_path, env=env, within=60)
-    output = ended.stderr.decode()
-    assert ended.returncode == 0, output
-    return output
+    env = clean_environment(DJANGO_SETTINGS_MODULE="shop", PYTHONPATH=f"{ROOT}:{tmp_path}")
+    return run_python("-m", "django", "check", cwd=tmp_path, env=env, warm=True).stderr
 
 
 LISTS = "channels_redis.core.RedisChannelLayer"

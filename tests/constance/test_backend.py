@@ -21,9 +21,9 @@ from structlog.testing import capture_logs
 
 from gossip import checks, services
 from gossip.testing import memory_node
-from tests.support.guide import python_files
+from tests.support.manual import python_files
 from tests.support.ports import free_port
-from tests.support.serving import listens
+from tests.support.raw_sockets import listens
 from tests.support.temporary_projects import Project
 from tests.support.waiting import eventually
 

@@ -37,11 +37,8 @@ for number, value in enumerate(values):
 @pytest.fixture
 def site(tmp_path):
     site = Project(tmp_path / "site", {"settings.py": SETTINGS})
-    try:
-        site.bring_up()
+    with site:
         yield site
-    finally:
-        site.kill()
 
 
 def test_generated_operations_give_same_results_as_database_backend(site):

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from tests.consul.programs import running
-from tests.support.manual import ROOT
+from tests.support.child_process import ROOT
 from tests.support.node_client import Answer, Client
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports

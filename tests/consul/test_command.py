@@ -1,13 +1,13 @@
 """Runs the real `consul` command-line tool against a node."""
 
 import json
-import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
 from tests.consul.programs import environment, running
+from tests.support.child_process import run_command
 from tests.support.node_process import NodeProcess
 from tests.support.system import program
 from tests.support.waiting import eventually
@@ -20,16 +20,9 @@ Consul = Callable[..., str]
 @pytest.fixture
 def consul(real: NodeProcess, tmp_path: Path) -> Consul:
     def run(*arguments: str, given: str = "", fails: bool = False) -> str:
-        done = subprocess.run(
-            [program("consul"), *arguments],
-            check=False,
-            cwd=tmp_path,
-            env=environment(tmp_path) | {"CONSUL_HTTP_ADDR": f"127.0.0.1:{real.port}"},
-            input=given,
-            capture_output=True,
-            text=True,
-            timeout=60,
-        )
+        env = environment(tmp_path) | {"CONSUL_HTTP_ADDR": f"127.0.0.1:{real.port}"}
+        command = [program("consul"), *arguments]
+        done = run_command(command, cwd=tmp_path, env=env, input=given, status=None)
         assert (done.returncode != 0) == fails, done
         return done.stderr if fails else done.stdout
 
@@ -73,12 +66,12 @@ def test_consul_watch_reports_each_change(
     real: NodeProcess, tmp_path: Path, what: tuple[str, str]
 ) -> None:
     command = ["consul", "watch", f"-http-addr=127.0.0.1:{real.port}", f"-type={what[0]}", what[1]]
-    with running(tmp_path, [*command, "cat"]) as log:
+    with running(tmp_path, [*command, "cat"]) as watch:
         for number in range(12):
             shown = f'"ModifyIndex":{real.client.set("seen/k", number)}'
-            eventually(lambda shown=shown: shown in log.read_text())
+            eventually(lambda shown=shown: shown in watch.text)
         real.client.delete("seen/k")
-        eventually(lambda: not json.loads(log.read_text().splitlines()[-1]))
+        eventually(lambda: not json.loads(watch.text.splitlines()[-1]))
 
 
 @pytest.mark.parametrize("holders", ["1", "2"])

@@ -3,22 +3,20 @@
 import base64
 import json
 import re
-import shlex
-import subprocess
 import sys
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
-from contextlib import ExitStack
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
 
-from tests.consul.programs import running
-from tests.support.cli_process import COMMAND, environment
+from tests.support.child_process import BackgroundProcess
+from tests.support.cli_process import COMMAND
 from tests.support.cluster import Cluster
-from tests.support.manual import Command, commands, text_of
+from tests.support.manual import code_blocks, commands, fenced_blocks, text_of
+from tests.support.manual_shell import ManualShell
 from tests.support.node_client import Client
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
@@ -30,7 +28,7 @@ pytestmark = pytest.mark.full
 PAGE = "docs/clients/consul.md"
 TEXT = text_of(PAGE)
 [SETTINGS] = re.findall(r"^settings='(.*?)'$", TEXT, re.MULTILINE | re.DOTALL)
-[FOR_KEYS] = re.findall(r"^```yaml\n(  consul:.*?)^```$", TEXT, re.MULTILINE | re.DOTALL)
+[FOR_KEYS] = code_blocks(TEXT, "yaml", "  consul:")
 LOGIN = {"Authorization": f"Basic {base64.b64encode(b'ada:secret').decode()}"}
 FIRST, SECOND = "Hello from the shop", "Hello from another"
 
@@ -45,60 +43,44 @@ class Shop(BaseHTTPRequestHandler):
         pass
 
 
-class Stage:
+class TraefikExample(ManualShell):
     """Runs the manual's example on three nodes. Traefik uses the first, and the shop the second."""
 
-    def __init__(self, directory: Path, stack: ExitStack) -> None:
-        self.directory, self.stack, self.jobs = directory, stack, {}
-        self.cluster = stack.enter_context(Cluster(directory, 3))
-        own, shop_node, _ = self.cluster
+    def __init__(self, directory: Path, cluster: Cluster) -> None:
+        own, shop_node, _ = self.cluster = cluster
+        url = f"http://localhost:{shop_node.port}"
+        super().__init__(directory, GOSSIP_URL=url, no_proxy="*", CHECKPOINT_DISABLE="1")
+        self.jobs: dict[str, BackgroundProcess] = {}
         self.ports = dict(zip(("8000", "8080"), free_ports(2), strict=True)) | {"3001": own.port}
-        for text in re.findall(r"^```\w+\n(# .*?)^```$", TEXT, re.MULTILINE | re.DOTALL):
-            (directory / text.split()[1]).write_text(self.local(text))
-        (installed := directory / "bin").mkdir()
-        programs = {name: [program(name)] for name in ("traefik", "consul", "curl")}
-        for name, words in (
-            programs | {"gossipnode": COMMAND, "python3": [sys.executable]}
-        ).items():
-            (installed / name).write_text(f'#!/bin/sh\nexec {shlex.join(words)} "$@"\n')
-            (installed / name).chmod(0o700)
-        self.variables = environment(GOSSIP_URL=f"http://localhost:{shop_node.port}", no_proxy="*")
-        self.variables["PATH"] = f"{installed}:{self.variables['PATH']}"
 
-    def local(self, text: str) -> str:
-        return re.sub(r"\b(3001|80[08]0)\b", lambda found: str(self.ports[found[0]]), text)
+    def set_up(self) -> None:
+        """Write the page's files, and run its commands."""
+        for name in ("traefik", "consul", "curl"):
+            self.install(name, [program(name)])
+        self.install("gossipnode", COMMAND)
+        self.install("python3", [sys.executable])
+        for _, text in fenced_blocks(TEXT):
+            if text.startswith("# "):
+                (self.directory / text.split()[1]).write_text(self.localize(text))
+        file = self.directory / "traefik.yml"
+        # Effectively disable polling, so that Traefik sees changes only through blocking queries.
+        text = file.read_text().replace("watch: true", "watch: true\n    refreshInterval: 1h")
+        quiet = "global: {checkNewVersion: false, sendAnonymousUsage: false}\n"
+        file.write_text(text + self.localize(FOR_KEYS) + quiet)
+        for command in commands(PAGE):
+            if command.text.startswith("gossipnode run"):
+                continue
+            if command.text.endswith("&"):
+                self.jobs[command.text.split()[0]] = self.start(command.text.removesuffix("&"))
+            else:
+                self.run(command, within=30)
 
     def shop(self, greeting: str) -> int:
-        server = self.stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), Shop))
+        server = self.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), Shop))
         server.greeting = greeting
         threading.Thread(target=server.serve_forever).start()
-        self.stack.callback(server.shutdown)
+        self.callback(server.shutdown)
         return server.server_port
-
-    def perform(self, command: Command) -> None:
-        command = Command(*map(self.local, command))
-        if command.text.startswith("gossipnode run"):
-            return
-        if command.text.endswith("&"):
-            line = ["sh", "-c", f"exec {command.text.removesuffix('&')}"]
-            job = self.jobs[command.text.split()[0]] = self.stack.enter_context(ExitStack())
-            job.enter_context(running(self.directory, line, **self.variables))
-            return
-
-        def shows() -> bool:
-            done = subprocess.run(
-                ["sh", "-c", command.text],
-                check=False,
-                cwd=self.directory,
-                env=self.variables,
-                capture_output=True,
-                text=True,
-            )
-            assert done.returncode == 0, done
-            assert command.shows(done.stdout), done
-            return True
-
-        eventually(shows, within=30)
 
     def announce(self, service: str, greeting: str, at: int = 2) -> str:
         """Start an HTTP server, announce it as a service on node `at`, and return its address."""
@@ -116,84 +98,81 @@ class Stage:
 
 
 @pytest.fixture
-def stage(tmp_path: Path) -> Iterator[Stage]:
-    with ExitStack() as stack:
-        stage = Stage(tmp_path, stack)
-        file = tmp_path / "traefik.yml"
-        # Effectively disable polling, so that Traefik sees changes only through blocking queries.
-        text = file.read_text().replace("watch: true", "watch: true\n    refreshInterval: 1h")
-        quiet = "global: {checkNewVersion: false, sendAnonymousUsage: false}\n"
-        file.write_text(text + stage.local(FOR_KEYS) + quiet)
-        for command in commands(PAGE):
-            stage.perform(command)
-        yield stage
+def example(tmp_path: Path) -> Iterator[TraefikExample]:
+    with Cluster(tmp_path, 3) as cluster, TraefikExample(tmp_path, cluster) as example:
+        example.set_up()
+        yield example
 
 
 def test_traefik_restores_route_and_basic_auth_after_node_offering_service_restarts(
-    stage: Stage,
+    example: TraefikExample,
 ) -> None:
-    node = stage.cluster.nodes[1]
+    node = example.cluster.nodes[1]
     node.stop()
-    eventually(lambda: stage.greetings() == {"404 page not found"})
+    eventually(lambda: example.greetings() == {"404 page not found"})
     node.bring_up()
-    eventually(lambda: stage.greetings() == {FIRST}, within=30)
-    assert Client(stage.ports["8000"]).get("/").status == 401
+    eventually(lambda: example.greetings() == {FIRST}, within=30)
+    assert Client(example.ports["8000"]).get("/").status == 401
 
 
-def test_example_does_not_expose_password_hash_in_tags(stage: Stage) -> None:
-    peers = stage.cluster.clients[2].get("/gossip/peers").body.decode()
+def test_example_does_not_expose_password_hash_in_tags(example: TraefikExample) -> None:
+    peers = example.cluster.clients[2].get("/gossip/peers").body.decode()
     assert ("basicauth" in peers, "$apr1$" in peers) == (True, False)
 
 
-def test_stopped_service_is_removed_from_traefik_before_tag_expires(stage: Stage) -> None:
-    stage.jobs["python3"].close()
-    eventually(lambda: stage.greetings() == {"404 page not found"}, within=20)
+def test_stopped_service_is_removed_from_traefik_before_tag_expires(
+    example: TraefikExample,
+) -> None:
+    example.jobs["python3"].kill()
+    eventually(lambda: example.greetings() == {"404 page not found"}, within=20)
 
 
-def test_traefik_routes_to_new_instance_until_instance_node_is_killed(stage: Stage) -> None:
-    rendered = stage.directory / "shop.conf"
-    address = stage.announce("shop", SECOND)
-    eventually(lambda: stage.greetings() == {FIRST, SECOND})
+def test_traefik_routes_to_new_instance_until_instance_node_is_killed(
+    example: TraefikExample,
+) -> None:
+    rendered = example.directory / "shop.conf"
+    address = example.announce("shop", SECOND)
+    eventually(lambda: example.greetings() == {FIRST, SECOND})
     eventually(lambda: address in rendered.read_text())
 
     # Kill only the node. The service keeps running, so only the catalog can stop its traffic.
-    stage.cluster.nodes[2].kill()
-    eventually(lambda: stage.greetings() == {FIRST})
+    example.cluster.nodes[2].kill()
+    eventually(lambda: example.greetings() == {FIRST})
     # The member is still only suspected, so Traefik dropped it before it was declared lost.
-    assert stage.cluster.clients[0].get("/v1/health/state/critical").json
+    assert example.cluster.clients[0].get("/v1/health/state/critical").json
     eventually(lambda: address not in rendered.read_text())
 
 
-def test_traefik_keeps_routes_when_local_node_loses_all_peers(stage: Stage) -> None:
-    own, *others = stage.cluster
+def test_traefik_keeps_routes_when_local_node_loses_all_peers(example: TraefikExample) -> None:
+    own, *others = example.cluster
     for node in others:
         node.kill()
     eventually(lambda: own.client.get("/gossip/peers").json["peers"][1:] == [])
     # Add a new service. Once its route works, Traefik must have read the catalog again.
-    stage.announce("blog", SECOND, at=0)
+    example.announce("blog", SECOND, at=0)
     own.client.set("traefik/http/routers/blog/rule", "PathPrefix(`/blog`)")
     own.client.set("traefik/http/routers/blog/service", "blog@consulcatalog")
-    eventually(lambda: stage.greetings("/blog") == {SECOND})
-    assert stage.greetings() == {FIRST}
+    eventually(lambda: example.greetings("/blog") == {SECOND})
+    assert example.greetings() == {FIRST}
 
 
 @pytest.mark.parametrize("end", [NodeProcess.stop, NodeProcess.kill])
 def test_traefik_keeps_routing_while_local_node_restarts(
-    stage: Stage, end: Callable[[NodeProcess], object]
+    example: TraefikExample, end: Callable[[NodeProcess], object]
 ) -> None:
-    own, other, _ = stage.cluster
+    own, other, _ = example.cluster
 
     def restart() -> None:
         end(own)
         own.bring_up()
         # This route works only when Traefik's KV and catalog providers have both reconnected.
-        stage.announce("blog", SECOND)
+        example.announce("blog", SECOND)
         other.client.set("traefik/http/routers/blog/rule", "PathPrefix(`/blog`)")
         other.client.set("traefik/http/routers/blog/service", "blog@consulcatalog")
-        eventually(lambda: stage.greetings("/blog") == {SECOND}, within=60)
+        eventually(lambda: example.greetings("/blog") == {SECOND}, within=60)
 
     with ThreadPoolExecutor() as pool:
         restarting = pool.submit(restart)
         while not wait([restarting], timeout=0.02).done:
-            assert stage.greetings() == {FIRST}
+            assert example.greetings() == {FIRST}
         restarting.result()

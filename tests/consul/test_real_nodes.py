@@ -18,7 +18,7 @@ from tests.support.multi_process_node import ScaledNode
 from tests.support.node_client import Client
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port, free_ports
-from tests.support.serving import get, opened, read_answer
+from tests.support.raw_sockets import get, opened, read_answer
 from tests.support.waiting import eventually
 
 INDEX = "X-Consul-Index"

@@ -3,7 +3,6 @@
 import json
 import re
 from hashlib import sha256
-from pathlib import Path
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
@@ -22,10 +21,10 @@ from gossip.core.wire.ciphers import KeyPair
 from gossip.core.wire.decoding import decode
 from gossip.core.wire.messages import Body, Exchange, Join, Unknown
 from tests.support.frames import packed
-from tests.support.manual import text_of
+from tests.support.manual import code_blocks, text_of
 
-DOCUMENT = (Path(__file__).parents[2] / "docs" / "internals" / "protocol.md").read_text()
-_TEXT = "\n".join(re.findall(r"^```json\n(.+?)\n```$", DOCUMENT, re.MULTILINE | re.DOTALL))
+DOCUMENT = text_of("docs/internals/protocol.md")
+_TEXT = "".join(code_blocks(DOCUMENT, "json"))
 # The document abbreviates the set digest in one example, so restore its full length.
 EXAMPLES = _TEXT.replace("AAAAAAAAAAA…", packed([0] * PARTS)).encode().splitlines()
 VALUE = {"b": 1.5, "a": [1, None, "€"]}

@@ -8,9 +8,8 @@ from pathlib import Path
 from random import Random
 
 from tests.support.acknowledged_writes import Ledger
-from tests.support.node_process import NodeProcess
+from tests.support.node_process import SERVERS, NodeProcess
 from tests.support.ports import free_port
-from tests.support.serving import SERVERS
 
 KILLS = 3
 """The number of kills in one trial."""

@@ -1,15 +1,14 @@
 """Tests that Daphne refuses to start if `HOST` hides a socket that other machines can reach."""
 
 import socket
-import subprocess
 import sys
 
 import pytest
 
+from tests.support.child_process import BackgroundProcess, checkout_environment, run_command
 from tests.support.network_namespace import in_own_network, skip_without_own_network
-from tests.support.node_process import ROOT, NodeProcess
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.serving import running
 
 APPLICATION = "gossipnode.asgi:application"
 REFUSAL = "listen on 0.0.0.0, which other machines may be able to reach, but HOST is 127.0.0.1"
@@ -34,15 +33,11 @@ def test_daphne_refuses_public_socket_if_host_is_loopback(options, tmp_path):
     def run():
         # Only `--fd 0` uses this socket.
         with socket.create_server(("0.0.0.0", 3002)) as listener:
-            return subprocess.run(
+            return run_command(
                 daphne(options, 3001, tmp_path),
                 stdin=listener,
-                cwd=ROOT,
                 env=NodeProcess(3001, tmp_path / "data").environment(),
-                capture_output=True,
-                text=True,
-                timeout=60,
-                check=False,
+                status=None,
             )
 
     # If the check fails, the open node must not be reachable from the real network.
@@ -61,7 +56,7 @@ def test_daphne_refuses_public_socket_if_host_is_loopback(options, tmp_path):
 )
 def test_daphne_starts_if_host_hides_no_public_socket(options, host, tmp_path):
     port = free_port()
-    variables = {"HOST": host, "PORT": str(port)}
-    with running(daphne(options, port, tmp_path), variables, tmp_path, warm=True) as process:
+    command, env = daphne(options, port, tmp_path), checkout_environment(HOST=host, PORT=str(port))
+    with BackgroundProcess(command, env=env, cwd=tmp_path, warm=True) as process:
         process.wait_for("event=listening")
         assert process.stop() == 0

@@ -8,7 +8,7 @@ import pytest
 from tests.support.nginx import nginx
 from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port
-from tests.support.serving import HANDSHAKE, get, opened
+from tests.support.raw_sockets import HANDSHAKE, get, opened
 from tests.support.tls_client import TlsClient
 
 WRONG_HEADERS = [

@@ -9,8 +9,9 @@ import pytest
 from websockets.sync.client import connect
 
 from tests.support.certificate import certified
+from tests.support.child_process import BackgroundProcess, checkout_environment
 from tests.support.ports import free_ports
-from tests.support.serving import (
+from tests.support.raw_sockets import (
     DEADLINE,
     get,
     header_of_frame,
@@ -18,7 +19,6 @@ from tests.support.serving import (
     opened,
     push,
     read_to_end,
-    running,
     upgraded,
 )
 from tests.support.waiting import eventually
@@ -57,10 +57,9 @@ def ports(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[int]]:
     plain, secure = free_ports(2)
     tls = f"ssl:{secure}:interface=127.0.0.1:privateKey={certified('localhost', directory)}"
     command = [sys.executable, "-m", "daphne", "-p", str(plain), "-e", tls, "guarded:application"]
-    with running(command, cwd=directory) as process:
+    with BackgroundProcess(command, env=checkout_environment(), cwd=directory):
         eventually(lambda: listens(plain) and listens(secure), within=60)
         yield [plain, secure]
-    print(process.text)  # pytest shows this if a test fails
 
 
 def test_websocket_is_not_read_while_consumer_is_busy(ports: list[int]) -> None:

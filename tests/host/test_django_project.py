@@ -16,7 +16,7 @@ from structlog.testing import capture_logs
 from gossip.host import django_project
 from gossip.host.django_project import ALIAS, OwnDatabase, configure
 from gossip.models import EntryRow
-from tests.support.node_process import clean_environment
+from tests.support.child_process import clean_environment
 
 
 @pytest.fixture(autouse=True)

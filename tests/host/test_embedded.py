@@ -17,10 +17,11 @@ from websockets.sync.client import connect
 from gossip.host import embedded
 from gossip.runtime import registry
 from gossip.utils.circumstances import is_tested
+from tests.support.child_process import ROOT, BackgroundProcess, checkout_environment
 from tests.support.marks import mostly_full
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.serving import ROOT, get, opened, read_to_end, request, running
+from tests.support.raw_sockets import get, opened, read_to_end, request
 from tests.support.waiting import eventually
 
 APPLICATION = "tests.host.site.asgi:application"
@@ -36,6 +37,11 @@ SERVERS = {
 def peer(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
     with NodeProcess(free_port(), tmp_path_factory.mktemp("peer") / "node") as node:
         yield node
+
+
+def serve(typed: str, env: dict[str, str], cwd: Path, *, warm: bool = True) -> BackgroundProcess:
+    command = [sys.executable, *typed.split()]
+    return BackgroundProcess(command, env=checkout_environment(**env), cwd=cwd, warm=warm)
 
 
 def answer(port: int, path: str, body: bytes | None = None) -> tuple[int, bytes] | None:
@@ -62,15 +68,14 @@ def observe(server: str, directory: Path, peer: NodeProcess | None) -> dict[str,
     directory.mkdir()
     port = free_port()
     env = {
-        "PYTHONPATH": str(ROOT),
         "DJANGO_SETTINGS_MODULE": "tests.host.site.settings",
         "PUBLIC_URL": "/static",
         "PORT": str(port),
     }
     if peer is not None:
         env |= {"WITH_NODE": "1", "NODE_ID": server, "GOSSIP_BOOTSTRAP_PEERS": peer.url}
-    command = [sys.executable, "-m", *SERVERS[server].format(port=port).split()]
-    with running(command, env, directory, warm=True) as process, ThreadPoolExecutor() as pool:
+    typed = f"-m {SERVERS[server].format(port=port)}"
+    with serve(typed, env, directory) as process, ThreadPoolExecutor() as pool:
         seen: dict[str, object] = {"home": eventually(lambda: answer(port, "/"), within=60)}
         seen["upload"] = answer(port, "/upload", b"x" * 3_000_000)
         seen["process"] = json.loads(request(port, "GET", "/process")[1])
@@ -87,7 +92,7 @@ def observe(server: str, directory: Path, peer: NodeProcess | None) -> dict[str,
             seen["last request"] = last.result()
         else:
             process.child.terminate()
-        seen["exit"] = process.ended()
+        seen["exit"] = process.wait()
     seen["log"] = [line for line in process.lines if line.startswith(("site: ", "Traceback"))]
     return seen
 
@@ -117,14 +122,14 @@ def test_event_stream_ends_on_sigterm_even_if_asgi_scope_has_no_server_address(
         "GOSSIP_DRAIN_TIME": drain_time,
     }
     typed = f"-m uvicorn --port {port} tests.host.site.asgi:without_address"
-    with running([sys.executable, *typed.split()], env, tmp_path, warm=True) as process:
+    with serve(typed, env, tmp_path) as process:
         eventually(lambda: answer(port, "/"), within=60)
         with opened(port, get(b"/cluster/gossip/events", b"Connection: close")) as sock:
             assert sock.recv(12) == b"HTTP/1.1 200"
             process.child.terminate()
             sock.settimeout(10)
             assert b'"reason":"stopping"' in read_to_end(sock)
-        process.ended()
+        process.wait()
     assert "site: pool closed" in process.text
 
 
@@ -135,7 +140,7 @@ def test_open_event_stream_does_not_delay_exit_when_uvicorn_reaches_max_requests
     port = free_port()
     env = {"PORT": str(port), "HOST": "127.0.0.1", "GOSSIP_DATA_DIR": str(tmp_path / "node")}
     typed = f"-m uvicorn --port {port} --limit-max-requests 5 gossipnode.asgi:application"
-    with running([sys.executable, *typed.split()], env) as process:
+    with serve(typed, env, ROOT, warm=False) as process:
         process.wait_for("Uvicorn running")
         with opened(port, get(b"/gossip/events", b"Connection: close")) as sock:
             assert sock.recv(12) == b"HTTP/1.1 200"
@@ -143,7 +148,7 @@ def test_open_event_stream_does_not_delay_exit_when_uvicorn_reaches_max_requests
             # Use a timeout below the heartbeat interval, or heartbeats would keep the read going.
             sock.settimeout(10)
             assert b'"reason":"stopping"' in read_to_end(sock)
-        assert process.ended() == 0
+        assert process.wait() == 0
 
 
 # The lifespan of a site
@@ -229,16 +234,15 @@ def test_warning_about_missing_lifespan_is_logged_once_if_lifespan_is_disabled(
 ) -> None:
     port = free_port()
     env = {
-        "PYTHONPATH": str(ROOT),
         "DJANGO_SETTINGS_MODULE": "tests.host.site.settings",
         "WITH_NODE": "1",
         "PORT": str(port),
     }
-    command = [sys.executable, "-m", *server.format(port=port).split()]
-    with running(command, env, tmp_path, warm=True) as process:
+    typed = f"-m {server.format(port=port)}"
+    with serve(typed, env, tmp_path) as process:
         assert eventually(lambda: answer(port, "/"), within=60) == answer(port, "/")
         process.child.terminate()
-        process.ended()
+        process.wait()
     assert process.text.count("event=no_lifespan") == warnings
 
 

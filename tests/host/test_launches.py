@@ -15,8 +15,9 @@ from typing import NamedTuple
 import pytest
 
 from tests.support.certificate import certified
+from tests.support.child_process import ROOT, BackgroundProcess, checkout_environment, run_python
 from tests.support.ports import free_port
-from tests.support.serving import DEADLINE, ROOT, Process, link, opened, request, running
+from tests.support.raw_sockets import DEADLINE, link, opened, request
 from tests.support.waiting import eventually
 
 APPLICATION = "gossipnode.asgi:application"
@@ -47,28 +48,27 @@ LAUNCHES = pytest.mark.parametrize(
 )
 
 
-@contextmanager
 def started(
     launch: Launch, directory: Path, port: int, env: Mapping[str, str] | None = None
-) -> Iterator[Process]:
+) -> BackgroundProcess:
     """Run the command in this directory, where it keeps its data."""
     command = [sys.executable, *(part.format(port=port) for part in launch.command)]
     environ = {"PORT": str(port)} if launch.sets_port else {}
-    with running(command, {**environ, **(env or {})}, directory, warm=True) as process:
-        yield process
+    variables = checkout_environment(**environ) | dict(env or {})
+    return BackgroundProcess(command, env=variables, cwd=directory, warm=True)
 
 
 @contextmanager
 def node(
     launch: Launch, directory: Path, port: int, env: Mapping[str, str] | None = None
-) -> Iterator[Process]:
+) -> Iterator[BackgroundProcess]:
     """Run the command as `started` does, and wait until the node listens."""
     with started(launch, directory, port, env) as process:
         process.wait_for(launch.listening)
         yield process
 
 
-def complaints(process: Process) -> list[str]:
+def complaints(process: BackgroundProcess) -> list[str]:
     return [line for line in process.lines if "gossipnode: " in line]
 
 
@@ -111,7 +111,8 @@ def test_sighup_stops_node_cleanly(launch: Launch, tmp_path: Path) -> None:
 def test_node_under_nohup_ignores_sighup(tmp_path: Path) -> None:
     port = free_port()
     command = ["nohup", sys.executable, *RUNGOSSIP.command]
-    with running(command, {"PORT": str(port)}, tmp_path) as process:
+    env = checkout_environment(PORT=str(port))
+    with BackgroundProcess(command, env=env, cwd=tmp_path) as process:
         process.wait_for(RUNGOSSIP.listening)
         process.child.send_signal(signal.SIGHUP)
         assert write(port) == 201
@@ -161,7 +162,7 @@ def test_port_in_use_prevents_startup_with_one_line_error(tmp_path: Path) -> Non
         taken.listen()
         port = taken.getsockname()[1]
         with started(RUNGOSSIP, tmp_path, port) as process:
-            assert process.ended() == 1
+            assert process.wait() == 1
     [line] = complaints(process)
     assert f"PORT={port}: cannot listen on 127.0.0.1:{port}" in line
     assert "Traceback" not in process.text
@@ -170,7 +171,7 @@ def test_port_in_use_prevents_startup_with_one_line_error(tmp_path: Path) -> Non
 def test_non_local_host_address_prevents_startup_with_one_line_error(tmp_path: Path) -> None:
     host, port = "192.0.2.1", free_port()
     with started(RUNGOSSIP, tmp_path, port, {"HOST": host}) as process:
-        assert process.ended() == 1
+        assert process.wait() == 1
     [line] = complaints(process)
     assert f"HOST={host}: cannot listen on {host}:{port}: " in line
     assert "HOST must be one of this machine's own addresses" in line
@@ -182,7 +183,7 @@ def test_invalid_setting_prevents_startup_with_one_line_error(
     launch: Launch, tmp_path: Path
 ) -> None:
     with started(launch, tmp_path, free_port(), {"GOSSIP_FANOUT": "none"}) as process:
-        assert process.ended() == 1
+        assert process.wait() == 1
     [line] = process.lines
     assert line.startswith("gossipnode: GOSSIP_FANOUT='none'")
 
@@ -196,7 +197,7 @@ def test_second_node_in_same_data_directory_exits_with_one_line_error(
         node(RUNGOSSIP, tmp_path, free_port(), env) as first,
         started(launch, tmp_path, free_port(), env) as second,
     ):
-        assert second.ended() != 0
+        assert second.wait() != 0
         [line] = complaints(second)
         assert str(first.child.pid) in line
         assert "Traceback" not in second.text
@@ -204,7 +205,7 @@ def test_second_node_in_same_data_directory_exits_with_one_line_error(
 
 def test_daphne_refuses_port_option_that_contradicts_port_variable(tmp_path: Path) -> None:
     with started(DAPHNE, tmp_path, 3002, {"PORT": "3001"}) as process:
-        assert process.ended() == 1
+        assert process.wait() == 1
     [line] = process.lines
     assert line.startswith("gossipnode: PORT=3001")
     assert "3002" in line
@@ -237,7 +238,7 @@ def test_server_exits_with_one_line_error_after_database_takeover(
             other.execute("UPDATE gossip_node SET epoch = epoch + 1")
         with suppress(OSError):
             write(port)
-        assert process.ended() == (launch.stopped or 1)
+        assert process.wait() == (launch.stopped or 1)
     [line] = complaints(process)
     assert "another process has taken over this node" in line
 
@@ -247,7 +248,7 @@ def test_daphne_process_exits_if_port_is_in_use(tmp_path: Path) -> None:
         socket.create_server(("127.0.0.1", 0)) as taken,
         started(DAPHNE, tmp_path, taken.getsockname()[1]) as process,
     ):
-        process.ended()
+        process.wait()
     assert "Address already in use" in process.text
 
 
@@ -293,7 +294,5 @@ def test_daphne_honors_options_for_tls_and_proxy_headers_and_access_log_and_time
 
 
 def test_rungossip_help_lists_environment_variables(tmp_path: Path) -> None:
-    with running([sys.executable, str(ROOT / "manage.py"), "rungossip", "--help"]) as process:
-        assert process.ended() == 0
-    assert "GOSSIP_BOOTSTRAP_PEERS" in process.text
+    assert "GOSSIP_BOOTSTRAP_PEERS" in run_python("manage.py", "rungossip", "--help").stdout
     assert list(tmp_path.iterdir()) == []

@@ -13,11 +13,11 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.child_process import BackgroundProcess
 from tests.support.marks import mostly_full
 from tests.support.node_process import NodeProcess, suspend
 from tests.support.ports import free_port
 from tests.support.python_process import Shell
-from tests.support.serving import running
 from tests.support.temporary_projects import Project
 from tests.support.waiting import eventually
 
@@ -306,8 +306,10 @@ def test_sync_reads_work_in_async_views_during_blue_green_deployment(project: Pr
 
     def serve(server: Project):
         command = [sys.executable, "-m", "uvicorn", "--port", str(server.port)]
-        environment = project.environment() | {"PORT": str(server.port)}
-        return running([*command, "shop.asgi:application"], environment, project.directory)
+        env = project.environment() | {"PORT": str(server.port)}
+        return BackgroundProcess(
+            [*command, "shop.asgi:application"], env=env, cwd=project.directory
+        )
 
     with serve(blue) as old:
         old.wait_for("Uvicorn running")

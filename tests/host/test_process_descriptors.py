@@ -1,12 +1,11 @@
 """Tests for raising the file descriptor limit. Each uses a subprocess, since limits persist."""
 
-import subprocess
 import sys
 
 import pytest
 
 from gossip.host.process import OTHERS
-from tests.support.serving import ROOT
+from tests.support.child_process import clean_environment, run_command
 
 ASK = """
 import resource
@@ -20,13 +19,9 @@ print(accepted_sockets({wanted}), resource.getrlimit(resource.RLIMIT_NOFILE)[0])
 def ask(limits: str, wanted: int) -> tuple[list[int], str]:
     """Run `accepted_sockets` in a subprocess. Return its result and the new limit, and the log."""
     shell = f'{limits}; exec "$0" -c "$1"'
-    asked = subprocess.run(
-        ["/bin/sh", "-c", shell, sys.executable, ASK.format(wanted=wanted)],
-        cwd=ROOT,
-        capture_output=True,
-        text=True,
-        check=True,
-        timeout=60,
+    env = clean_environment(DJANGO_SETTINGS_MODULE="gossipnode.settings")
+    asked = run_command(
+        ["/bin/sh", "-c", shell, sys.executable, ASK.format(wanted=wanted)], env=env
     )
     return [int(number) for number in asked.stdout.split()], asked.stderr
 

@@ -1,12 +1,10 @@
 """Tests for `force_exit`, observed from the parent process."""
 
-import subprocess
-import sys
 from time import monotonic
 
 import pytest
 
-from tests.support.node_process import ROOT
+from tests.support.child_process import run_python
 
 WAITING = """
 from concurrent.futures import ThreadPoolExecutor
@@ -22,8 +20,6 @@ force_exit(3)
 @pytest.mark.parametrize(("seconds", "within"), [(0, 5), (60, 5)])
 def test_force_exit_ends_process_despite_blocked_thread(seconds: float, within: float) -> None:
     script = WAITING.format(seconds=seconds)
-    command = [sys.executable, "-c", script]
-    ended = subprocess.run(command, stdout=subprocess.PIPE, check=False, cwd=ROOT, timeout=30)
-    assert ended.returncode == 3
+    ended = run_python("-c", script, timeout=30, status=3)
     # Measure from after the imports, which can take seconds on a busy machine.
     assert monotonic() - float(ended.stdout) < within

@@ -9,9 +9,9 @@ import pytest
 
 from gossip.core.errors import ConfigurationError
 from gossip.host.servers.server_internals import DAPHNE, TESTED, UVICORN, Needs, check
-from tests.support.node_process import ROOT, Launch, NodeProcess
+from tests.support.child_process import ROOT, BackgroundProcess
+from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port
-from tests.support.serving import running
 
 OVERRIDES = """
 import asyncio, django
@@ -70,9 +70,9 @@ def test_renamed_server_internal_prevents_startup_with_one_line_error(
     node = NodeProcess(free_port(), tmp_path / "n", launch=launch, settings=settings)
     # Start a fresh process. The preloaded one that tests usually fork has already imported the
     # unmodified server.
-    with running(node.command(), node.environment()) as process:
+    with BackgroundProcess(node.command(), env=node.environment()) as process:
         process.wait_for(named)
-        assert process.ended() == 1
+        assert process.wait() == 1
     [line] = process.lines
     assert line.startswith(f"gossipnode: gossipnode doesn't support {package} ")
     assert f" lacks {named}" in line

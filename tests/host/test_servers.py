@@ -14,11 +14,10 @@ from gossip.conf.cluster_key import new_key, write_key
 from gossip.runtime.websocket import MESSAGE_LIMIT, UNPROVEN_LIMIT
 from tests.support.frames import key_of
 from tests.support.node_client import dialed, frame
-from tests.support.node_process import Launch, NodeProcess
+from tests.support.node_process import SERVERS, Launch, NodeProcess
 from tests.support.ports import free_port
-from tests.support.serving import (
+from tests.support.raw_sockets import (
     HANDSHAKE,
-    SERVERS,
     ask,
     get,
     header_of_frame,

@@ -25,7 +25,7 @@ from gossip.utils.asgi import Receive, Scope, Send
 from tests.support.certificate import certified
 from tests.support.node_process import sockets
 from tests.support.ports import free_port
-from tests.support.serving import DEADLINE, HANDSHAKE, get, header_of_frame
+from tests.support.raw_sockets import DEADLINE, HANDSHAKE, get, header_of_frame
 
 SHORT = 0.3
 

@@ -6,7 +6,7 @@ import sqlite3
 import sys
 import threading
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from socket import socket
 from tempfile import TemporaryDirectory
@@ -19,7 +19,7 @@ from gossip.core.errors import Unavailable
 from gossip.host.redis.server import SOCKET
 from gossip.scaled import attached
 from tests.support.multi_process_node import Worker
-from tests.support.node_process import Launch, NodeProcess
+from tests.support.node_process import Launch, NodeProcess, started
 from tests.support.ports import free_port, free_ports
 from tests.support.redis_server import Valkey
 from tests.support.waiting import eventually
@@ -51,17 +51,6 @@ def redis(directory: Path) -> Iterator[Valkey]:
     server = Valkey(directory)
     yield server
     server.kill()
-
-
-@contextmanager
-def started(*processes: NodeProcess) -> Iterator[None]:
-    try:
-        for process in processes:
-            process.start()
-        yield
-    finally:
-        for process in processes:
-            process.kill()
 
 
 def worker(directory: Path, redis: Valkey, name: str = "worker") -> Worker:

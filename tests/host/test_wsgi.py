@@ -18,12 +18,12 @@ from django.core.handlers.wsgi import WSGIHandler
 
 import gossip
 from gossip.host import wsgi
-from tests.support.guide import python_files
+from tests.support.child_process import BackgroundProcess, checkout_environment
+from tests.support.manual import python_files
 from tests.support.marks import mostly_full
 from tests.support.node_client import Client
-from tests.support.node_process import ROOT, NodeProcess
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.serving import Process, running
 from tests.support.waiting import eventually
 
 WORKERS = [
@@ -38,7 +38,7 @@ Page = dict[str, Any]
 class Site:
     """A site under gunicorn, with the `wsgi.py` from the manual, and the node that it uses."""
 
-    server: Process
+    server: BackgroundProcess
 
     def __init__(self, directory: Path, stack: ExitStack) -> None:
         self._directory, self._stack = directory, stack
@@ -49,15 +49,15 @@ class Site:
         (directory / "wsgi.py").write_text(*python_files("docs/django/serve.md", "wsgi.py"))
 
     def serve(self, options: str, application: str = "wsgi:application", **variables: str) -> None:
-        env = {
-            "PYTHONPATH": str(ROOT),
-            "DJANGO_SETTINGS_MODULE": "tests.host.wsgi_site.settings",
-            "GOSSIP_DATA_DIR": str(self.node.data_dir),
-        }
+        env = checkout_environment(
+            DJANGO_SETTINGS_MODULE="tests.host.wsgi_site.settings",
+            GOSSIP_DATA_DIR=str(self.node.data_dir),
+        )
         typed = f"-m gunicorn -b 127.0.0.1:{self._port} --no-control-socket {options} {application}"
         command = [sys.executable, *typed.split()]
-        self.server = self._stack.enter_context(running(command, env | variables, self._directory))
-        # Stop gunicorn cleanly, because killing its master process leaves the workers running.
+        server = BackgroundProcess(command, env=env | variables, cwd=self._directory)
+        self.server = self._stack.enter_context(server)
+        # Stop gunicorn cleanly, so that its workers finish their shutdown.
         self._stack.callback(self.server.stop)
         self.server.wait_for("Booting worker")
 

@@ -1,16 +1,15 @@
 """Fixtures that start real nodes."""
 
 from collections.abc import Iterator
-from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
 from tests.support.cluster import Cluster
+from tests.support.manual_shell import CheckoutShell
 from tests.support.multi_process_node import Mixed
 from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port
-from tests.support.stage import Stage
 
 # Run anti-entropy often, so that a lost push is repaired while a test waits for it. Timeouts keep
 # their defaults, so a test that detects a crash within seconds shows that the nodes noticed the
@@ -75,6 +74,7 @@ def database(request):
 
 
 @pytest.fixture
-def stage(tmp_path: Path) -> Iterator[Stage]:
-    with ExitStack() as stack:
-        yield Stage(tmp_path, stack)
+def manual_shell(tmp_path: Path) -> Iterator[CheckoutShell]:
+    """A shell that runs the commands of the manual in the checkout."""
+    with CheckoutShell(tmp_path) as shell:
+        yield shell

@@ -12,7 +12,7 @@ from tests.interop.double.double import Double
 from tests.interop.double.javascript import UNDEFINED
 from tests.interop.double.settings import Settings, Timers
 from tests.support.node_client import Client
-from tests.support.node_process import NodeProcess
+from tests.support.node_process import NodeProcess, started
 from tests.support.waiting import eventually
 
 T = TypeVar("T")
@@ -57,15 +57,10 @@ async def soon(condition: Callable[[], T], *, within: float = 20.0) -> T:
 @asynccontextmanager
 async def running(*nodes: NodeProcess) -> AsyncIterator[None]:
     """Start native nodes and wait until they are ready. Kill them when the block ends."""
-    try:
-        for node in nodes:
-            node.start()
+    with started(*nodes):
         for node in nodes:
             await asyncio.to_thread(node.wait_ready)
         yield
-    finally:
-        for node in nodes:
-            node.kill()
 
 
 # Helpers that inspect either a fake legacy node or a native node

@@ -3,7 +3,7 @@
 import asyncio
 import itertools
 import json
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from typing import Any, Self
@@ -15,6 +15,7 @@ from websockets.asyncio.server import ServerConnection, serve
 from tests.interop.double.double import Double
 from tests.interop.double.settings import Settings, Timers
 from tests.support.closed_port import CLOSED
+from tests.support.waiting import until
 
 DEADLINE = 20.0
 """The timeout for every wait, in seconds. It is generous so that tests pass on a busy machine."""
@@ -28,13 +29,6 @@ QUICK_ROUNDS = replace(Timers(), interval=0.02)
 QUICK_HEARTBEATS = replace(Timers(), heartbeat=0.02)
 
 _ids = itertools.count(1)
-
-
-async def until(condition: Callable[[], object]) -> None:
-    """Poll until the condition is met, and let other tasks run in the meantime."""
-    async with asyncio.timeout(DEADLINE):
-        while not condition():
-            await asyncio.sleep(0.002)
 
 
 def settings(node_id: str = "0xd9d6") -> Settings:

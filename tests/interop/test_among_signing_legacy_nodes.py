@@ -10,10 +10,11 @@ import pytest
 from tests.interop.double.double import Double
 from tests.interop.double.settings import Settings
 from tests.interop.mixed import SETTINGS, TIMERS, active, soon
-from tests.interop.raw import NOWHERE, until
+from tests.interop.raw import NOWHERE
 from tests.support.node_client import Client
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
+from tests.support.waiting import until
 
 Pair = tuple[NodeProcess, NodeProcess]
 HOUR = 3_600.0

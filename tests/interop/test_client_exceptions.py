@@ -1,16 +1,14 @@
 """Clients and nodes of different releases agree on the exception for each error."""
 
 import json
-import subprocess
-import sys
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
+from tests.support.child_process import ROOT, clean_environment, run_python
 from tests.support.cluster import Cluster
 from tests.support.earlier_releases import RELEASE_0_8, RELEASE_0_9, checkout, run_from
-from tests.support.node_process import ROOT, clean_environment
 
 pytestmark = pytest.mark.full
 
@@ -81,15 +79,8 @@ def make_mistakes(client_code, cluster):
     """Return the class and `effect` of each of this client's errors, and whether it has a key."""
     node, peer = cluster
     program = Path(__file__).with_name("client_mistakes.py")
-    done = subprocess.run(
-        [sys.executable, program, f"http://127.0.0.1:{node.port}", TOKEN, str(peer.pid)],
-        check=False,
-        env=clean_environment() | {"PYTHONPATH": str(client_code)},
-        capture_output=True,
-        text=True,
-        timeout=120,
-    )
-    assert done.returncode == 0, done.stderr
+    env = clean_environment(PYTHONPATH=str(client_code))
+    done = run_python(program, f"http://127.0.0.1:{node.port}", TOKEN, str(peer.pid), env=env)
     report = json.loads(done.stdout)
     assert Path(report["client"]).is_relative_to(client_code)
     return report["errors"]

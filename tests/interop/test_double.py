@@ -26,8 +26,8 @@ from tests.interop.raw import (
     about,
     dialed,
     settings,
-    until,
 )
+from tests.support.waiting import until
 
 ENVELOPE = ["type", "from", "data", "timestamp", "ttl", "messageId", "version"]
 DEEP = '{"a":' * 100_000 + "1" + "}" * 100_000

@@ -39,10 +39,7 @@ def test_earlier_release_relays_member_details_and_leave_between_upgraded_nodes(
     staying, leaving = (
         NodeProcess(port, tmp_path / str(port), settings=dict(settings)) for port in ports[1:]
     )
-    try:
-        for node in old, staying, leaving:
-            node.start()
-            node.wait_ready(60)
+    with old, staying, leaving:
         old_id, leaving_id = old.client.node_id(), leaving.client.node_id()
 
         def seen_as(status: str) -> bool:
@@ -57,6 +54,3 @@ def test_earlier_release_relays_member_details_and_leave_between_upgraded_nodes(
         assert leaving.stop() == 0
         eventually(lambda: seen_as("inactive"))
         assert staying.client.statuses()[old_id] == "active"
-    finally:
-        for node in old, staying, leaving:
-            node.kill()

@@ -13,10 +13,11 @@ from websockets.asyncio.client import connect
 from tests.interop.double.double import Double
 from tests.interop.double.settings import Settings
 from tests.interop.mixed import SETTINGS, TIMERS, active, data, running, soon
-from tests.interop.raw import NOWHERE, until
+from tests.interop.raw import NOWHERE
 from tests.support.frames import legacy_join
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
+from tests.support.waiting import until
 
 
 def native(directory: Path, **settings: str) -> NodeProcess:

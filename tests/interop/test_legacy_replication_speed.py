@@ -10,7 +10,8 @@ import pytest
 
 from tests.interop.double.double import Double
 from tests.interop.double.settings import Timers
-from tests.interop.raw import mesh, until
+from tests.interop.raw import mesh
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.full
 

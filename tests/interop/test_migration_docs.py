@@ -1,7 +1,7 @@
 """Runs the commands in docs/operating/migration.md in order, on a cluster like the one there."""
 
+import asyncio
 import re
-import subprocess
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
 from pathlib import Path
@@ -11,25 +11,31 @@ import pytest
 from tests.interop.double.double import Double
 from tests.interop.mixed import SETTINGS, data, legacy, running, soon
 from tests.support.cli_process import Ended, Script
-from tests.support.manual import ROOT, Command, commands
+from tests.support.manual import Command, commands, text_of
+from tests.support.manual_shell import ManualShell
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
 
 pytestmark = pytest.mark.full
 
 MANUAL = "docs/operating/migration.md"
-TEXT = (ROOT / MANUAL).read_text()
+TEXT = text_of(MANUAL)
 LEGACY = ("node1", "node2", "node3")
 NODES = (*LEGACY, "node4")
 
 
-class Stage:
+class MixedCluster:
     """The cluster that the manual's commands run against, with its hosts mapped to local ports."""
 
     def __init__(self, directory: Path, stack: AsyncExitStack) -> None:
         self._directory = directory
         self._stack = stack
         self._ports = dict(zip(NODES, free_ports(len(NODES)), strict=True))
+        self._shell = stack.enter_context(ManualShell(directory))
+        self._shell.replacements = {"$TOKEN": "the-token-of-the-operator"} | {
+            address: f"localhost:{self._ports[name]}"
+            for address, name in re.findall(r"((node\d)\.example:300\d)", TEXT)
+        }
         self.legacy: dict[str, Double] = {}
 
     async def open(self) -> None:
@@ -42,24 +48,13 @@ class Stage:
             self.legacy[name] = await self._stack.enter_async_context(double)
             double.set(f"written/{name}", number)
 
-    def _local(self, text: str) -> str:
-        text = text.replace("$TOKEN", "the-token-of-the-operator")
-        return re.sub(
-            r"(node\d)\.example:300\d", lambda match: f"localhost:{self._ports[match[1]]}", text
-        )
-
-    async def perform(self, command: Command) -> None:
+    async def run(self, command: Command) -> None:
         """Run the command until its output is what the manual shows."""
         if command.starts_a_node:
             await self._start(command.variables)
-            return
-
-        def shows() -> bool:
-            shown = _run(self._local(command.text))
-            assert command.shows(shown), f"{command.text}\n{shown}"
-            return True
-
-        await soon(shows, within=60)
+        else:
+            # Use a thread, so that the legacy nodes in the event loop keep running.
+            await asyncio.to_thread(self._shell.run, command, within=60)
 
     async def _start(self, given: dict[str, str]) -> None:
         """Start a native node with these variables, first stopping any legacy node on its port."""
@@ -72,32 +67,25 @@ class Stage:
         # loopback.
         assert given.pop("HOST") == "0.0.0.0"
         assert given["PUBLIC_URL"].endswith(":" + given.pop("PORT", "3001"))
-        settings = SETTINGS | {key: self._local(value) for key, value in given.items()}
+        settings = SETTINGS | {key: self._shell.localize(value) for key, value in given.items()}
         node = NodeProcess(self._ports[name], self._directory / name, settings=settings)
         await self._stack.enter_async_context(running(node))
 
 
-def _run(text: str) -> str:
-    done = subprocess.run(
-        ["bash", "-c", text], check=False, capture_output=True, text=True, timeout=20
-    )
-    return done.stdout.strip()
-
-
 @pytest.fixture
-async def stage(tmp_path: Path) -> AsyncIterator[Stage]:
+async def cluster(tmp_path: Path) -> AsyncIterator[MixedCluster]:
     async with AsyncExitStack() as stack:
-        stage = Stage(tmp_path, stack)
-        await stage.open()
-        yield stage
+        cluster = MixedCluster(tmp_path, stack)
+        await cluster.open()
+        yield cluster
 
 
-async def test_migration_guide_commands_print_documented_output(stage: Stage) -> None:
+async def test_migration_guide_commands_print_documented_output(cluster: MixedCluster) -> None:
     performed = commands(MANUAL)
     assert sum(command.starts_a_node for command in performed) == 2
     for command in performed:
-        await stage.perform(command)
-    survivor = stage.legacy["node3"]
+        await cluster.run(command)
+    survivor = cluster.legacy["node3"]
     everything = {f"written/{name}": number for number, name in enumerate(LEGACY, 1)}
     await soon(lambda: data(survivor) == everything | {"moved": 1})
 

@@ -1,7 +1,6 @@
 """Compares the URL validation of gossipnode and of the fake legacy node with that of Node.js."""
 
 import json
-import subprocess
 import unicodedata
 from collections.abc import Iterable
 from itertools import product
@@ -12,6 +11,7 @@ import pytest
 from gossip.core.limits import Limits
 from gossip.core.wire.addresses import gossip_url, node_js_takes
 from tests.interop.double.urls import dialable
+from tests.support.child_process import run_command
 from tests.support.system import program
 
 pytestmark = pytest.mark.full
@@ -31,9 +31,7 @@ def judged(hosts: Iterable[str]) -> dict[str, bool]:
     """Map each URL that `gossip_url` accepts for these hosts to whether Node.js can parse it."""
     urls = [url for host in hosts if (url := gossip_url(f"ws://{host}/ws", LIMITS))]
     command = [program("node"), "-e", PARSE]
-    done = subprocess.run(
-        command, input=json.dumps(urls), capture_output=True, text=True, check=True
-    )
+    done = run_command(command, input=json.dumps(urls))
     return dict(zip(urls, json.loads(done.stdout), strict=True))
 
 

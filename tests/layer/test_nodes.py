@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 from websockets.sync.client import connect
 
+from tests.support.child_process import run_python
 from tests.support.cluster import Cluster
-from tests.support.fork_server import run
 from tests.support.marks import mostly_full
 from tests.support.multi_process_node import Worker
-from tests.support.node_process import ROOT, NodeProcess
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.redis_server import Valkey, valkey
 from tests.support.waiting import eventually
@@ -170,12 +170,8 @@ with attached(settings.GOSSIP, within=30):
 
 
 def shell(process: NodeProcess, line: str) -> None:
-    done = run(
-        [sys.executable, "-m", "django", "shell", "-c", ATTACHED.format(line)],
-        cwd=ROOT,
-        env={"DJANGO_SETTINGS_MODULE": "gossipnode.settings"} | process.environment(),
-    )
-    assert done.returncode == 0, done.stderr.decode()
+    env = {"DJANGO_SETTINGS_MODULE": "gossipnode.settings"} | process.environment()
+    run_python("-m", "django", "shell", "-c", ATTACHED.format(line), env=env, warm=True)
 
 
 @pytest.mark.parametrize("layer", mostly_full(["memory", "redis"]))

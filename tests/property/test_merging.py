@@ -7,13 +7,7 @@ from gossip.core.replica.digests import MODULUS, Root
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
 from tests.property.strategies import entries
-
-
-def merged(*each: Entry) -> StateMap:
-    state = StateMap()
-    for entry in each:
-        state.merge(entry)
-    return state
+from tests.support.frames import state_of
 
 
 def contents(state: StateMap) -> tuple[list[Entry], Root, int]:
@@ -37,10 +31,10 @@ def test_merge_is_commutative_associative_and_idempotent(
     shuffled = data.draw(st.permutations(each))
     again = data.draw(st.lists(st.sampled_from(each), max_size=5)) if each else []
     cut = data.draw(st.integers(0, len(each)))
-    expected = contents(merged(*each))
-    assert contents(merged(*shuffled, *again)) == expected
-    left, right = merged(*each[:cut]), merged(*each[cut:])
-    assert contents(merged(*left.entries(), *right.entries())) == expected
+    expected = contents(state_of(*each))
+    assert contents(state_of(*shuffled, *again)) == expected
+    left, right = state_of(*each[:cut]), state_of(*each[cut:])
+    assert contents(state_of(*left.entries(), *right.entries())) == expected
 
 
 @given(st.lists(entries | st.none(), max_size=15))

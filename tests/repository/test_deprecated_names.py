@@ -1,7 +1,5 @@
 """Names from release 0.1 still work, and their deprecation warnings say what to use instead."""
 
-import subprocess
-import sys
 from importlib import import_module
 
 import pytest
@@ -11,7 +9,7 @@ from gossip import services
 from gossip.core.members.record import NATIVE, PeerRecord
 from gossip.deprecated import MOVED
 from gossip.runtime.instruments import Histogram
-from tests.support.node_process import ROOT, clean_environment
+from tests.support.child_process import clean_environment, run_python
 
 RECORD = PeerRecord(node_id="a", gossip_endpoint="ws://a/ws", incarnation=7, started=5)
 
@@ -84,14 +82,8 @@ def test_deprecated_module_raises_attribute_error_for_unknown_name() -> None:
 def test_star_import_from_deprecated_modules_works_and_warns_for_each_name() -> None:
     """This runs in a subprocess, because importing Daphne installs a Twisted reactor."""
     lines = ["import django", "django.setup()", *(f"from {former} import *" for former in MOVED)]
-    done = subprocess.run(
-        [sys.executable, "-c", "\n".join([*lines, "print(STALLED, MAX_AGE)"])],
-        cwd=ROOT,
-        env=clean_environment() | {"DJANGO_SETTINGS_MODULE": "gossipnode.settings"},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
+    env = clean_environment(DJANGO_SETTINGS_MODULE="gossipnode.settings")
+    done = run_python("-c", "\n".join([*lines, "print(STALLED, MAX_AGE)"]), env=env)
     assert done.stdout == "60 60\n", done.stderr
     for former, (present, names) in MOVED.items():
         for name in names:

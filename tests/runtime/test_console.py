@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from gossip.runtime.console import MAX_NAMES
-from tests.support.node_process import clean_environment
+from tests.support.child_process import clean_environment
 from tests.support.terminal import COLOR, OnTerminal
 
 HEAD = """
@@ -26,8 +26,8 @@ ESCAPED = r"a\u001b[2J\u009b\u000d\u000a\u202eb"
 def run(code, setup="logs.configure('info')", **variables):
     usual = {"DJANGO_SETTINGS_MODULE": "gossipnode.settings", "TERM": "xterm", "NO_COLOR": ""}
     command = [sys.executable, "-c", f"{HEAD}{setup}\n{code}"]
-    with OnTerminal(command, clean_environment() | usual | variables) as terminal:
-        assert terminal.wait() == 0, terminal.raw
+    with OnTerminal(command, env=clean_environment(**usual | variables)) as terminal:
+        assert terminal.wait(60) == 0, terminal.raw
         return terminal.raw
 
 

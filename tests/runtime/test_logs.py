@@ -3,10 +3,13 @@
 import subprocess
 import sys
 from ast import literal_eval
+from subprocess import PIPE
 
 import pytest
 
-from tests.support.serving import ROOT
+from tests.support.child_process import clean_environment, run_python, running_process
+
+ENVIRONMENT = clean_environment(DJANGO_SETTINGS_MODULE="gossipnode.settings")
 
 
 def run(code: str) -> subprocess.CompletedProcess[str]:
@@ -15,9 +18,7 @@ def run(code: str) -> subprocess.CompletedProcess[str]:
         "import logging, structlog; from gossip.runtime import logs\n"
         "from gossip.utils.log import get_logger; log = get_logger()\n"
     )
-    return subprocess.run(
-        [sys.executable, "-c", head + code], cwd=ROOT, capture_output=True, text=True, check=True
-    )
+    return run_python("-c", head + code, env=ENVIRONMENT)
 
 
 def logged(code: str, level: str = "info") -> list[str]:
@@ -130,8 +131,8 @@ def flooding(embedded, then):
         "for number in range(300): log.info('flood', text='x' * 10_000)\n"
         f"log.error('last'); print(STDERR.dropped, flush=True); {then}"
     )
-    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-    return subprocess.Popen([sys.executable, "-c", code], cwd=ROOT, text=True, **pipes)
+    command = [sys.executable, "-c", code]
+    return running_process(command, env=ENVIRONMENT, stdin=PIPE, stdout=PIPE, stderr=PIPE)
 
 
 @pytest.mark.parametrize("embedded", [False, True])

@@ -10,7 +10,7 @@ from gossip.host.election import RUNS_ELSEWHERE
 from gossip.runtime.listeners import LISTENERS
 from gossip.runtime.sentences import ADVICE, SENTENCES, describe, placeholders
 from gossip.runtime.watchers import OF_CHANGES
-from tests.support.node_process import ROOT
+from tests.support.child_process import ROOT
 
 LOGGERS = {"log", "_log", "_warnings", "self._warnings", "self.sockets", "self"}
 METHODS = {"debug", "info", "warning", "error", "exception", "warn"}

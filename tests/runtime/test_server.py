@@ -1,11 +1,8 @@
 """The deprecated `GossipServer` still serves, and runs a lifecycle beside Daphne."""
 
-import subprocess
-import sys
-
 import pytest
 
-from tests.support.node_process import ROOT
+from tests.support.child_process import run_python
 
 PROGRAM = """
 import asyncio, os, signal, sys
@@ -28,13 +25,6 @@ sys.exit(server.exit_code)
 
 @pytest.mark.parametrize(("end", "code"), [("signal", 0), ("failure", 1)])
 def test_deprecated_server_warns_and_calls_lifecycle_methods(end: str, code: int) -> None:
-    done = subprocess.run(
-        [sys.executable, "-c", PROGRAM, end],
-        cwd=ROOT,
-        capture_output=True,
-        text=True,
-        timeout=60,
-        check=False,
-    )
+    done = run_python("-c", PROGRAM, end, status=None)
     assert "GossipServer is deprecated" in done.stderr
     assert (done.stdout.split(), done.returncode) == (["prepare", "begin", "finish"], code)

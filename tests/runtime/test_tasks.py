@@ -1,10 +1,9 @@
 import asyncio
-import subprocess
-import sys
 
 import pytest
 
 from gossip.runtime.tasks import Tasks, cancel, in_thread
+from tests.support.child_process import run_python
 
 
 async def test_stop_waits_for_task_cleanup() -> None:
@@ -105,7 +104,5 @@ async def give_up():
 
 asyncio.run(give_up())
 """
-    ended = subprocess.run(
-        [sys.executable, "-c", program], check=False, timeout=30, capture_output=True
-    )
-    assert ended.stderr.endswith(b"\nTimeoutError\n")
+    ended = run_python("-c", program, timeout=30, status=None)
+    assert ended.stderr.endswith("\nTimeoutError\n")

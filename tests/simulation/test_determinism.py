@@ -1,9 +1,9 @@
 """The same seed gives the same trace, even in another process with other string hashes."""
 
-import subprocess
 import sys
 
 from tests.simulation.acceptance import acceptance
+from tests.support.child_process import run_python
 
 
 def digest(seed: int) -> str:
@@ -13,15 +13,9 @@ def digest(seed: int) -> str:
 
 def digest_elsewhere(seed: int, hash_seed: str) -> str:
     program = f"from {__name__} import digest; print(digest({seed}))"
-    child = subprocess.run(
-        [sys.executable, "-c", program],
-        check=False,
-        env={"PYTHONHASHSEED": hash_seed, "PYTHONPATH": ":".join(sys.path)},
-        capture_output=True,
-        text=True,
-        timeout=60,
+    child = run_python(
+        "-c", program, env={"PYTHONHASHSEED": hash_seed, "PYTHONPATH": ":".join(sys.path)}
     )
-    assert child.returncode == 0, child.stderr
     return child.stdout.strip()
 
 

@@ -4,7 +4,7 @@ import asyncio
 import sqlite3
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -31,8 +31,9 @@ from tests.support.node_process import migrated
 ALIAS = "node"
 
 
-@contextmanager
-def database_at(file: Path, *, timeout: float = 0.05, tables: bool = True) -> Iterator[str]:
+def database_at(
+    file: Path, *, timeout: float = 0.05, tables: bool = True
+) -> AbstractContextManager[str]:
     """Point `ALIAS` at this file. Yields the alias.
 
     If `tables` is true, a missing file is copied from a migrated template, which is much faster
@@ -42,25 +43,20 @@ def database_at(file: Path, *, timeout: float = 0.05, tables: bool = True) -> It
     if tables and not file.exists():
         file.write_bytes(migrated())
     default = connections.databases["default"]
-    connections.databases[ALIAS] = default | {
-        "NAME": file,
-        "OPTIONS": default["OPTIONS"] | {"timeout": timeout},
-    }
-    try:
-        yield ALIAS
-    finally:
-        connections[ALIAS].close()
-        del connections[ALIAS]
-        del connections.databases[ALIAS]
+    return _aliased({"NAME": file, "OPTIONS": default["OPTIONS"] | {"timeout": timeout}})
 
 
-@contextmanager
-def database_on(url: str, *, timeout: str = "50ms") -> Iterator[str]:
+def database_on(url: str, *, timeout: str = "50ms") -> AbstractContextManager[str]:
     """Point `ALIAS` at this database of a server. Yields the alias."""
     database = postgres().parse(url)
     settings = settings_of(database, Path())
     options = settings["OPTIONS"]
     options["options"] += f" -c lock_timeout={timeout}"
+    return _aliased(settings)
+
+
+@contextmanager
+def _aliased(settings: dict[str, object]) -> Iterator[str]:
     connections.databases[ALIAS] = connections.databases["default"] | settings
     try:
         yield ALIAS

@@ -1,9 +1,6 @@
 """A crash just before or after a commit loses no acknowledged write, and is atomic."""
 
-import os
 import signal
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -13,24 +10,15 @@ from gossip.stores.loading import begin_epoch, load_entries, load_peers
 from gossip.stores.migrating import prepare_database
 from tests.stores.crashing import DIES_IN, STEPS
 from tests.stores.databases import database_at
-
-ROOT = Path(__file__).parents[2]
+from tests.support.child_process import clean_environment, run_python
 
 
 def crash(step: str, data_dir: Path) -> list[str]:
     """Crash at this step; return the keys whose writes were acknowledged."""
-    ours = {name: value for name, value in os.environ.items() if not name.startswith("GOSSIP_")}
-    ended = subprocess.run(
-        [sys.executable, "-m", "tests.stores.crashing", step],
-        check=False,
-        cwd=ROOT,
-        env=ours
-        | {"DJANGO_SETTINGS_MODULE": "gossipnode.settings", "GOSSIP_DATA_DIR": str(data_dir)},
-        capture_output=True,
-        text=True,
-        timeout=60,
+    env = clean_environment(
+        DJANGO_SETTINGS_MODULE="gossipnode.settings", GOSSIP_DATA_DIR=str(data_dir)
     )
-    assert ended.returncode == -signal.SIGKILL, ended.stderr
+    ended = run_python("-m", "tests.stores.crashing", step, env=env, status=-signal.SIGKILL)
     return ended.stdout.split()
 
 

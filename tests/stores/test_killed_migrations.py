@@ -1,7 +1,6 @@
 """The migrations of a first start or an upgrade are atomic, even if the process is killed."""
 
 import sqlite3
-import subprocess
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import closing
@@ -12,7 +11,7 @@ from typing import Any
 import pytest
 from django.db.migrations.loader import MigrationLoader
 
-from tests.support.node_process import ROOT, clean_environment
+from tests.support.child_process import clean_environment, run_command
 from tests.support.postgres import Postgres, postgres
 
 FULL = pytest.mark.full
@@ -38,15 +37,10 @@ class Databases:
         if self._server:
             variables["DATABASE_URL"] = self._server.url("postgres")
         program = [sys.executable, "-m", "tests.stores.killed_migrations", way]
-        done = subprocess.run(
+        run_command(
             [*program, *map(":".join, moments.items())],
-            cwd=ROOT,
             env=clean_environment() | variables | {"DJANGO_SETTINGS_MODULE": "gossipnode.settings"},
-            capture_output=True,
-            text=True,
-            check=False,
         )
-        assert done.returncode == 0, done.stderr
 
     def content(self, name: str) -> list[Any]:
         """Return the tables and indexes, the recorded migrations and the permissions."""

@@ -1,16 +1,16 @@
 import json
 import os
-import signal
-import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from subprocess import PIPE
 
 import pytest
 
 from gossip.core.errors import ConfigurationError
 from gossip.stores.lock import EngineLock
+from tests.support.child_process import Process, running_process
 
 HOLDER = """
 import subprocess, sys
@@ -26,22 +26,11 @@ sys.stdin.read()
 
 
 @contextmanager
-def holder(data_dir: Path) -> Iterator[tuple[subprocess.Popen[str], int]]:
+def holder(data_dir: Path) -> Iterator[tuple[Process, int]]:
     """Another process that holds the lock, and a program that it started."""
-    process = subprocess.Popen(
-        [sys.executable, "-c", HOLDER, str(data_dir)],
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        text=True,
-    )
-    assert process.stdout is not None
-    child = int(process.stdout.readline())
-    try:
-        yield process, child
-    finally:
-        os.kill(child, signal.SIGKILL)
-        process.kill()
-        process.communicate()
+    command = [sys.executable, "-c", HOLDER, str(data_dir)]
+    with running_process(command, stdin=PIPE, stdout=PIPE) as process:
+        yield process, int(process.stdout.readline())
 
 
 def test_lock_error_includes_pid_and_port_of_holder(tmp_path: Path) -> None:

@@ -1,12 +1,11 @@
 """A minimal HTTP client, without JavaScript, for the Django admin of a running node or site."""
 
 import re
-import sys
 
 import httpx
 
-from tests.support.fork_server import run
-from tests.support.node_process import ROOT, NodeProcess
+from tests.support.child_process import run_python
+from tests.support.node_process import NodeProcess
 
 NAME, PASSWORD = "operator", "correct horse battery"
 TOKEN = re.compile(r'name="csrfmiddlewaretoken" value="(\w+)"')
@@ -47,14 +46,11 @@ class Browser:
 
 def make_user(node: NodeProcess) -> str:
     """Run `createsuperuser` with the node's settings, and return what it wrote to stderr."""
-    done = run(
-        [sys.executable, "manage.py", "createsuperuser", "--noinput", "--email", "a@example.org"],
-        cwd=ROOT,
-        env={
-            **node.environment(),
-            "DJANGO_SUPERUSER_USERNAME": NAME,
-            "DJANGO_SUPERUSER_PASSWORD": PASSWORD,
-        },
-    )
-    errors = done.stderr.decode().splitlines(keepends=True)
+    env = node.environment() | {
+        "DJANGO_SUPERUSER_USERNAME": NAME,
+        "DJANGO_SUPERUSER_PASSWORD": PASSWORD,
+    }
+    arguments = "createsuperuser", "--noinput", "--email", "a@example.org"
+    done = run_python("manage.py", *arguments, env=env, status=None, warm=True)
+    errors = done.stderr.splitlines(keepends=True)
     return "".join(line for line in errors if not line.startswith("gossipnode: the database is "))

@@ -1,6 +1,6 @@
 """Starts several node processes as one cluster."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, Self
@@ -96,14 +96,7 @@ class Cluster(Startable):
 
     def wait_equal(self, within: float = 10.0) -> dict[str, Any]:
         """Wait until all nodes have the same versions and values; return the state."""
-
-        def equal() -> dict[str, Any]:
-            first, *rest = (comparable(client.state()) for client in self.clients)
-            for other in rest:
-                assert other == first
-            return first
-
-        return eventually(equal, within=within)
+        return wait_for_equal_states(self.clients, within)
 
     def _sees_all(self, client: Client) -> bool:
         stats = client.stats()
@@ -129,3 +122,13 @@ def with_key(directory: Path) -> dict[str, str]:
     (file := directory / "cluster.keys").touch(0o600)
     file.write_text(write_key(new_key()))
     return {"GOSSIP_CLUSTER_KEYS_FILE": str(file)}
+
+
+def wait_for_equal_states(clients: Sequence[Client], within: float) -> dict[str, Any]:
+    def equal() -> dict[str, Any]:
+        first, *rest = (comparable(client.state()) for client in clients)
+        for other in rest:
+            assert other == first
+        return first
+
+    return eventually(equal, within=within)

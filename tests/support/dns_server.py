@@ -4,12 +4,13 @@ import os
 import shutil
 import socket
 import struct
-import subprocess
 import threading
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
+
+from tests.support.child_process import run_command
 
 PORT = 53
 _HEADER = struct.Struct("!6H")
@@ -23,7 +24,7 @@ def available() -> bool:
     """Whether the test may mount files over `/etc` and listen on port 53."""
     if os.geteuid() != 0 or shutil.which("unshare") is None:
         return False
-    asked = subprocess.run(["unshare", "--mount", "true"], check=False, capture_output=True)
+    asked = run_command(["unshare", "--mount", "true"], status=None)
     return asked.returncode == 0
 
 

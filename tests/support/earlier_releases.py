@@ -1,10 +1,9 @@
 """Runs nodes with the code of earlier releases, extracted from this repository's history."""
 
-import subprocess
 from pathlib import Path
 
 from tests.support import system
-from tests.support.git_revision import ROOT
+from tests.support.child_process import ROOT, run_command
 from tests.support.node_process import NodeProcess
 
 REVISION = "f57af44"
@@ -45,15 +44,13 @@ EARLIER_RELEASES = {
 def checkout(directory: Path, revision: str = REVISION) -> Path:
     """Extract the released code into a new directory."""
     git = [system.program("git"), "-C", str(ROOT)]
-    known = subprocess.run([*git, "cat-file", "-e", revision], check=False, capture_output=True)
+    known = run_command([*git, "cat-file", "-e", revision], status=None)
     system.needs(f"the commit {revision} of the git history", known.returncode == 0)
     directory.mkdir()
-    archive = subprocess.run(
-        [*git, "archive", revision, "gossip", "gossipnode", "manage.py"],
-        check=True,
-        capture_output=True,
+    archive = run_command(
+        [*git, "archive", revision, "gossip", "gossipnode", "manage.py"], text=False
     )
-    subprocess.run(["tar", "-x", "-C", str(directory)], check=True, input=archive.stdout)
+    run_command(["tar", "-x", "-C", directory], input=archive.stdout, text=False)
     return directory
 
 

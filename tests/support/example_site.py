@@ -6,7 +6,8 @@ from enum import Enum
 from pathlib import Path
 from shutil import copytree
 
-from tests.support.node_process import ROOT, NodeProcess
+from tests.support.child_process import ROOT
+from tests.support.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 EXAMPLE = ROOT / "docs" / "example"

@@ -16,7 +16,7 @@ from multiprocessing import active_children, forkserver, get_context
 from multiprocessing.reduction import DupFd
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import IO, Any
+from typing import IO, Any, Self
 
 _MEASURED = "COVERAGE_PROCESS_CONFIG" in os.environ
 _SAVE_AND_DIE = signal.SIGUSR2
@@ -49,14 +49,21 @@ class WarmProcess:
         stdin: IO[bytes],
         stdout: IO[bytes],
         stderr: IO[bytes],
+        start_new_session: bool = False,
     ) -> None:
         """Start the command, for which `fits` must be true."""
         self.args = command
         files = [_File(file.fileno()) for file in (stdin, stdout, stderr)]
-        arguments = (list(command[1:]), str(cwd), dict(env), files)
+        arguments = (list(command[1:]), str(cwd), dict(env), files, start_new_session)
         self._process = _context.Process(target=_run, args=arguments, daemon=True)
         self._process.start()
         self.pid: int = self._process.pid
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.wait()
 
     def poll(self) -> int | None:
         """The exit code, which is negative for a signal; None while the process runs."""
@@ -92,26 +99,34 @@ def fits(command: Sequence[str], env: Mapping[str, str]) -> bool:
     return command[0] == sys.executable and "LD_PRELOAD" not in env
 
 
-def run(
+def run_in_fork(
     command: Sequence[str],
     *,
     cwd: Path,
     env: Mapping[str, str],
-    given: bytes = b"",
-    within: float = 60.0,
-) -> "subprocess.CompletedProcess[bytes]":
+    timeout: float,
+    text: bool,
+    input: str | bytes = b"",  # noqa: A002
+) -> subprocess.CompletedProcess:
     """Run a command that `fits` until it ends, like `subprocess.run` with captured output."""
     with TemporaryFile() as stdin, TemporaryFile() as stdout, TemporaryFile() as stderr:
-        stdin.write(given)
+
+        def printed() -> list[str | bytes]:
+            stdout.seek(0)
+            stderr.seek(0)
+            return [file.read().decode() if text else file.read() for file in (stdout, stderr)]
+
+        stdin.write(input.encode() if isinstance(input, str) else input)
         stdin.seek(0)
         process = WarmProcess(command, cwd=cwd, env=env, stdin=stdin, stdout=stdout, stderr=stderr)
         try:
-            code = process.wait(within)
+            code = process.wait(timeout)
+        except subprocess.TimeoutExpired as error:
+            error.stdout, error.stderr = printed()
+            raise
         finally:
             process.kill()
-        stdout.seek(0)
-        stderr.seek(0)
-        return subprocess.CompletedProcess(command, code, stdout.read(), stderr.read())
+        return subprocess.CompletedProcess(command, code, *printed())
 
 
 class _File:
@@ -137,7 +152,11 @@ def _save_and_die(*_: object) -> None:
         os.kill(os.getpid(), signal.SIGKILL)
 
 
-def _run(arguments: list[str], cwd: str, env: dict[str, str], files: list[int]) -> None:
+def _run(
+    arguments: list[str], cwd: str, env: dict[str, str], files: list[int], new_session: bool
+) -> None:
+    if new_session:
+        os.setsid()
     if _MEASURED:
         signal.signal(_SAVE_AND_DIE, _save_and_die)
     for number, file in enumerate(files):

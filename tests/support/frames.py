@@ -10,6 +10,7 @@ from typing import Any
 from gossip.core.members.record import NATIVE, NodeKey, PeerRecord
 from gossip.core.replica.digests import PARTS
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.state import StateMap
 from gossip.core.wire.encoding import encode_entry
 from gossip.core.wire.fields import RANGE, pack, to_json
 
@@ -165,3 +166,11 @@ def pushed_in(frame: Frame) -> list[Frame]:
     """The entries that a frame pushes: the one of a `gossip`, or the array of a `sync`."""
     data = [frame["data"]] if frame["type"] == "gossip" else frame["data"]
     return data if isinstance(data, list) else []
+
+
+def state_of(*entries: Entry) -> StateMap:
+    """Return the state that results from merging these entries in order."""
+    state = StateMap()
+    for each in entries:
+        state.merge(each)
+    return state

@@ -1,9 +1,6 @@
 """Finds the Git revision of the code, to label the results of proofs and measurements."""
 
-import subprocess
-from pathlib import Path
-
-ROOT = Path(__file__).resolve().parents[2]
+from tests.support.child_process import ROOT, run_command
 
 
 def revision(*paths: str) -> str:
@@ -13,7 +10,4 @@ def revision(*paths: str) -> str:
 
 
 def _git(*arguments: str) -> str:
-    run = subprocess.run(
-        ["git", "-C", str(ROOT), *arguments], capture_output=True, text=True, check=True
-    )
-    return run.stdout.strip()
+    return run_command(["git", *arguments], cwd=ROOT).stdout.strip()

@@ -9,20 +9,21 @@ import itertools
 import os
 import re
 import shlex
-import subprocess
+import signal
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
+from subprocess import PIPE
 from typing import Any
 
 import yaml
 
+from tests.support.child_process import ROOT, Process, run_command, start_process, stop_process
 from tests.support.dns_server import name_server
 from tests.support.node_client import TIMEOUT, Answer
-from tests.support.node_process import ROOT
 from tests.support.waiting import eventually
 
 NAMESPACE = "shop"
@@ -83,7 +84,7 @@ class Pod:
         self.directory = directory
         self.log = directory / "log"
         self._secret = secret
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: Process | None = None
         directory.mkdir()
         self.log.touch()
 
@@ -96,25 +97,22 @@ class Pod:
         # The shell waits for a line on stdin, which we send once its network is set up.
         waiting = ["unshare", "--net", "sh", "-c", 'echo; read _; exec "$@" >&2', "sh", *command]
         with self.log.open("ab") as log:
-            process = self._process = subprocess.Popen(
-                waiting, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log
-            )
+            process = self._process = start_process(waiting, stdin=PIPE, stdout=PIPE, stderr=log)
         assert process.stdin is not None
         assert process.stdout is not None
         with process.stdin, process.stdout:
             process.stdout.readline()
-            _run(f"ip link add {outside} type veth peer name eth0 netns {process.pid}")
+            run_command(
+                f"ip link add {outside} type veth peer name eth0 netns {process.pid}".split()
+            )
             _run(f"ip link set {outside} master pods up")
             for step in f"address add {address}/24 dev eth0", "link set eth0 up", "link set lo up":
                 _run(f"nsenter --net --target {process.pid} ip {step}")
-            process.stdin.write(b"\n")
+            process.stdin.write("\n")
 
     def execute(self, *arguments: str) -> str:
         """Run the image's entry point with the pod's volumes, and return its output."""
-        command = ["unshare", "--net", *self._in_container(*arguments)]
-        done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=60)
-        assert done.returncode == 0, done.stderr
-        return done.stdout
+        return run_command(["unshare", "--net", *self._in_container(*arguments)]).stdout
 
     def request(self, method: str, path: str, body: bytes | None = None, **headers: str) -> Answer:
         """Send one request to the pod's address, which is also its default `Host`."""
@@ -147,9 +145,7 @@ class Pod:
 
     def kill(self) -> None:
         """Kill the process, if it runs."""
-        if self._process is not None:
-            self._process.kill()
-            self._process.wait()
+        stop_process(self._process, signal.SIGKILL)
 
     def mount_volumes(self) -> None:
         """Create the volumes that are missing, bring the Secret up to date, and apply `fsGroup`."""
@@ -283,4 +279,4 @@ def _give_to_group(volume: Path, group: int, rights: int) -> None:
 
 
 def _run(command: str) -> None:
-    subprocess.run(command.split(), check=True)
+    run_command(command.split())

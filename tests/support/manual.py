@@ -1,10 +1,11 @@
-"""Extracts the console commands from the documentation, so that tests can run them."""
+"""Extracts the commands and code examples from the documentation, so that tests can run them."""
 
 import re
 from pathlib import Path
 from typing import NamedTuple
 
-ROOT = Path(__file__).parent.parent.parent
+from tests.support.child_process import ROOT
+
 PAGES = sorted([*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")])
 
 
@@ -12,7 +13,7 @@ class Command(NamedTuple):
     """A command in a manual and its output, in which `…` stands for any text."""
 
     text: str
-    shown: str
+    shown: str = ""
 
     @property
     def starts_a_node(self) -> bool:
@@ -38,10 +39,38 @@ def text_of(*pages: str) -> str:
     return "\n".join((ROOT / page).read_text() for page in pages)
 
 
+def fenced_blocks(text: str) -> list[tuple[str, str]]:
+    """Return the language and the content of each code block that isn't indented."""
+    return re.findall(r"^```(\w*)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
+
+
+def code_blocks(text: str, language: str, start: str = "") -> list[str]:
+    """Return the code blocks in this language that begin with `start`."""
+    return [
+        code for kind, code in fenced_blocks(text) if kind == language and code.startswith(start)
+    ]
+
+
+def python_files(page: str, name: str) -> list[str]:
+    """Return the page's Python code blocks that start with the comment `# <name>`."""
+    return code_blocks(text_of(page), "python", f"# {name}\n")
+
+
+def named_python_files(text: str) -> list[tuple[str, str]]:
+    """Return the file name and the code of each block that starts with a comment like `# a.py`."""
+    found = (re.fullmatch(r"(?s)# (\S+\.py)\n(.*)", code) for code in code_blocks(text, "python"))
+    return [(match[1], match[2]) for match in found if match]
+
+
+def printed_lines(program: str) -> list[str]:
+    """Return the comments that follow the program's `print()` calls."""
+    lines = re.findall(r"print\(.*\)  # (.*)$", program, re.MULTILINE)
+    assert lines
+    return lines
+
+
 def commands(*pages: str) -> list[Command]:
     """All commands in the console blocks of these pages, in their order."""
-    text = text_of(*pages)
-    blocks = re.findall(r"^```console\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
-    joined = "".join(blocks).replace("\\\n", "")
+    joined = "".join(code_blocks(text_of(*pages), "console")).replace("\\\n", "")
     typed = re.split(r"^\$ ", joined, flags=re.MULTILINE)[1:]
     return [Command(*each.strip().partition("\n")[::2]) for each in typed]

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.git_revision import ROOT
+from tests.support.child_process import ROOT
 
 
 @cache

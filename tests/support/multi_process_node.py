@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from tests.support.cluster import comparable
+from tests.support.cluster import wait_for_equal_states
 from tests.support.node_client import Client
 from tests.support.node_process import Launch, NodeProcess, Startable
 from tests.support.ports import free_ports
@@ -150,14 +150,7 @@ class Mixed:
 
     def wait_equal(self) -> dict[str, Any]:
         """Wait until all processes show the same state; return it."""
-
-        def equal() -> dict[str, Any]:
-            first, *rest = (comparable(client.state()) for client in self.clients)
-            for other in rest:
-                assert other == first
-            return first
-
-        return eventually(equal, within=20)
+        return wait_for_equal_states(self.clients, within=20)
 
     def revive(self) -> None:
         """Start or resume all processes, and wait until they form one cluster."""

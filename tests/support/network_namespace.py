@@ -2,13 +2,13 @@
 
 import ctypes
 import os
-import subprocess
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final, TypeVar
 
 from tests.support import system
+from tests.support.child_process import run_command
 
 _NEW_NETWORK: Final = 0x40000000
 """`CLONE_NEWNET` of unshare(2)."""
@@ -78,4 +78,4 @@ def _leave() -> None:
 
 
 def _ip(*arguments: str) -> None:
-    subprocess.run(["ip", *arguments], check=True, capture_output=True)
+    run_command(["ip", *arguments])

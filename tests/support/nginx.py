@@ -2,8 +2,8 @@
 
 import os
 import re
+import signal
 import ssl
-import subprocess
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 
 from tests.support import system
 from tests.support.certificate import certified
-from tests.support.node_process import ROOT
+from tests.support.child_process import ROOT, Process, start_process, stop_process
 from tests.support.ports import free_ports
 from tests.support.waiting import eventually
 
@@ -57,7 +57,7 @@ class Nginx:
         self.certificate = certified(NAME, directory)
         self._directory = directory
         self._program = program
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: Process | None = None
         (directory / "gossipnode.conf").write_text(edit(self._localised(upstream)))
         (directory / "nginx.conf").write_text(_MAIN.format(directory=directory))
 
@@ -68,19 +68,13 @@ class Nginx:
 
     def start(self) -> None:
         """Start the server and wait until it listens."""
-        self._process = subprocess.Popen(
-            [self._program, "-p", str(self._directory), "-c", "nginx.conf"],
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.STDOUT,
-        )
+        command = [self._program, "-p", str(self._directory), "-c", "nginx.conf"]
+        self._process = start_process(command)
         eventually(self._listens)
 
     def stop(self) -> None:
         """Stop the server if it runs."""
-        if self._process is not None:
-            self._process.terminate()
-            self._process.wait(10)
+        stop_process(self._process, signal.SIGTERM, 10)
 
     def errors(self) -> str:
         """The error log."""

@@ -5,21 +5,26 @@ import signal
 import subprocess
 import sys
 from abc import ABC, abstractmethod
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from enum import Enum
 from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import BinaryIO, ClassVar, Self
 
-from gossip.conf.variables import VARIABLES
 from gossip.stores.location import SQLITE_FILE
-from tests.support.fork_server import WarmProcess, fits, run
+from tests.support.child_process import (
+    ROOT,
+    Process,
+    clean_environment,
+    run_command,
+    run_python,
+    start_process,
+    stop_process,
+)
 from tests.support.node_client import Client
 from tests.support.waiting import eventually
-
-ROOT = Path(__file__).parent.parent.parent
 
 _APPLICATION = "gossipnode.asgi:application"
 _TAIL = 4_000
@@ -43,6 +48,10 @@ class Launch(Enum):
             case Launch.UVICORN:
                 options = ["--host", "127.0.0.1", "--port", str(port), "--log-level", "warning"]
                 return [python, "-m", "uvicorn", *options, _APPLICATION]
+
+
+SERVERS = (Launch.RUNGOSSIP, Launch.DAPHNE)
+"""The two servers on which a standalone node enforces its limits."""
 
 
 def sockets() -> dict[tuple[int, int], str]:
@@ -90,29 +99,12 @@ def _thread_states(pid: int) -> list[str]:
     return found
 
 
-def clean_environment() -> dict[str, str]:
-    """Return a copy of this process's environment without any node settings.
-
-    `PYTHONDONTWRITEBYTECODE` is removed too. Otherwise, each of the hundreds of nodes that the
-    tests start would compile every module again.
-    """
-    ours = {variable.name for variable in VARIABLES} | {"PYTHONDONTWRITEBYTECODE"}
-    return {
-        name: value
-        for name, value in os.environ.items()
-        if name not in ours and not name.startswith(("GOSSIP_", "P2P_", "DJANGO_"))
-    }
-
-
 @cache
 def migrated() -> bytes:
     """Return the bytes of a SQLite database that has been migrated but contains no data."""
     with TemporaryDirectory() as directory:
-        run(
-            [sys.executable, "manage.py", "migrate", "--verbosity", "0"],
-            cwd=ROOT,
-            env=clean_environment() | {"GOSSIP_DATA_DIR": directory},
-        ).check_returncode()
+        env = clean_environment(GOSSIP_DATA_DIR=directory)
+        run_python("manage.py", "migrate", "--verbosity", "0", env=env, warm=True)
         return Path(directory, SQLITE_FILE).read_bytes()
 
 
@@ -181,7 +173,7 @@ class NodeProcess(Startable):
         self.output = data_dir.with_name(f"{data_dir.name}.log")
         self.client = Client(port)
         self.url = f"ws://localhost:{port}/ws"
-        self._process: subprocess.Popen[bytes] | WarmProcess | None = None
+        self._process: Process | None = None
 
     @property
     def pid(self) -> int:
@@ -204,11 +196,14 @@ class NodeProcess(Startable):
         if not self.migrates:
             self._copy_tables()
         command = [*self.prefix, *self.command()]
-        env = self.environment()
-        start = WarmProcess if self.warm and fits(command, env) else subprocess.Popen
-        with self.open_output() as output, Path(os.devnull).open("rb") as nothing:
-            self._process = start(
-                command, cwd=self.cwd, env=env, stdin=nothing, stdout=output, stderr=output
+        with self.open_output() as output:
+            self._process = start_process(
+                command,
+                cwd=self.cwd,
+                env=self.environment(),
+                warm=self.warm,
+                stdout=output,
+                stderr=output,
             )
         NodeProcess.running[self._process.pid] = self
 
@@ -223,19 +218,16 @@ class NodeProcess(Startable):
 
     def fail_to_start(self, within: float = 60.0) -> tuple[int, str]:
         """Run the node until it exits by itself; return its exit code and standard error."""
-        ended = run(self.command(), cwd=self.cwd, env=self.environment(), within=within)
-        return ended.returncode, ended.stderr.decode()
+        env = self.environment()
+        ended = run_command(
+            self.command(), cwd=self.cwd, env=env, status=None, timeout=within, warm=True
+        )
+        return ended.returncode, ended.stderr
 
     def run(self, program: str) -> list[str]:
         """Run Python code in a new process with this node's settings. Return its output lines."""
-        ended = run(
-            [sys.executable, "-c", program],
-            cwd=ROOT,
-            env=self.environment() | {"DJANGO_SETTINGS_MODULE": "gossipnode.settings"},
-            within=30,
-        )
-        assert ended.returncode == 0, ended.stderr.decode()
-        return ended.stdout.decode().splitlines()
+        env = self.environment() | {"DJANGO_SETTINGS_MODULE": "gossipnode.settings"}
+        return run_python("-c", program, env=env, timeout=30, warm=True).stdout.splitlines()
 
     def environment(self) -> dict[str, str]:
         """The environment of the process."""
@@ -318,7 +310,7 @@ class NodeProcess(Startable):
             (data_dir / SQLITE_FILE).write_bytes(migrated())
 
     @property
-    def _running(self) -> "subprocess.Popen[bytes] | WarmProcess":
+    def _running(self) -> Process:
         if self._process is None:
             raise RuntimeError("the node was not started")
         return self._process
@@ -326,13 +318,21 @@ class NodeProcess(Startable):
     def _end(self, number: signal.Signals, within: float | None = None) -> int:
         if self._process is None:
             return 0
-        process = self._process
-        process.send_signal(number)
         try:
-            return process.wait(within)
+            return stop_process(self._process, number, within)
         except subprocess.TimeoutExpired:
-            process.kill()
-            process.wait()
             raise AssertionError(f"it did not stop within {within} s:\n{self.tail()}") from None
         finally:
-            NodeProcess.running.pop(process.pid, None)
+            NodeProcess.running.pop(self._process.pid, None)
+
+
+@contextmanager
+def started(*nodes: NodeProcess) -> Iterator[None]:
+    """Start nodes without waiting until they are ready, and kill them after the block."""
+    try:
+        for node in nodes:
+            node.start()
+        yield
+    finally:
+        for node in nodes:
+            node.kill()

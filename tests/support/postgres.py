@@ -4,7 +4,6 @@ import os
 import pwd
 import shutil
 import signal
-import subprocess
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -13,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from tests.support import system
+from tests.support.child_process import Process, run_command, start_process, stop_process
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 
@@ -30,17 +30,25 @@ class Postgres:
         self.log = directory / "log"
         self._directory = directory
         self._programs = programs
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: Process | None = None
         self._names = count(1)
         password = directory / "password"
         password.write_text(PASSWORD)
         _give_away(directory)
-        self._run(
-            *("initdb", "--pgdata", str(directory / "data"), "--no-sync", "--encoding=UTF8"),
+        initdb = [
+            *_as_nobody(),
+            *(
+                programs / "initdb",
+                "--pgdata",
+                str(directory / "data"),
+                "--no-sync",
+                "--encoding=UTF8",
+            ),
             "--wal-segsize=1",
             *("--locale=C.UTF-8", "--auth=scram-sha-256", "--username", ROLE),
             *("--pwfile", str(password)),
-        )
+        ]
+        run_command(initdb, cwd=directory)
 
     def url(self, name: str, query: str = "") -> str:
         """The value of `DATABASE_URL` for this database."""
@@ -53,31 +61,25 @@ class Postgres:
 
     def start(self) -> None:
         """Start the server and wait until it answers."""
-        with self.log.open("ab") as log:
-            self._process = subprocess.Popen(
-                [
-                    *_as_nobody(),
-                    *(str(self._programs / "postgres"), "-D", str(self._directory / "data")),
-                    *("-p", str(self.port), "-c", "listen_addresses=127.0.0.1"),
-                    *("-c", "unix_socket_directories=", "-c", "shared_buffers=16MB"),
-                    # After a crash, sync the file system once instead of file by file, which is
-                    # slow. No commit depends on it: each is flushed already.
-                    *("-c", "recovery_init_sync_method=syncfs"),
-                ],
-                cwd=self._directory,
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=subprocess.STDOUT,
-            )
+        command = [
+            *_as_nobody(),
+            *(str(self._programs / "postgres"), "-D", str(self._directory / "data")),
+            *("-p", str(self.port), "-c", "listen_addresses=127.0.0.1"),
+            *("-c", "unix_socket_directories=", "-c", "shared_buffers=16MB"),
+            # After a crash, sync the file system once instead of file by file, which is slow. No
+            # commit depends on it: each is flushed already.
+            *("-c", "recovery_init_sync_method=syncfs"),
+        ]
+        self._process = start_process(command, cwd=self._directory, log=self.log)
         eventually(self._answers, within=_STARTING)
 
     def crash(self) -> None:
         """End all processes at once, without a shutdown, if the server runs."""
-        self._end(signal.SIGQUIT)
+        stop_process(self._process, signal.SIGQUIT, 30)
 
     def stop(self) -> None:
         """Shut the server down, even if clients are connected."""
-        self._end(signal.SIGINT)
+        stop_process(self._process, signal.SIGINT, 30)
 
     def execute(self, sql: str, database: str = "postgres") -> list[tuple[object, ...]]:
         """Run one statement outside any transaction; return its rows."""
@@ -97,22 +99,7 @@ class Postgres:
         assert self._process is not None
         assert self._process.poll() is None, self.log.read_text()
         ready = [str(self._programs / "pg_isready"), "-q", "-h", "127.0.0.1", "-p", str(self.port)]
-        return subprocess.run(ready, check=False).returncode == 0
-
-    def _run(self, program: str, *arguments: str) -> None:
-        done = subprocess.run(
-            [*_as_nobody(), str(self._programs / program), *arguments],
-            check=False,
-            cwd=self._directory,
-            capture_output=True,
-            text=True,
-        )
-        assert done.returncode == 0, done.stderr
-
-    def _end(self, number: signal.Signals) -> None:
-        if self._process is not None and self._process.poll() is None:
-            self._process.send_signal(number)
-            self._process.wait(30)
+        return run_command(ready, status=None).returncode == 0
 
 
 @contextmanager

@@ -1,13 +1,11 @@
 """Imports data into a node's database before the node starts."""
 
 import json
-import subprocess
 import sys
 import time
 from collections.abc import Mapping
 
-from tests.support.cli_process import run
-from tests.support.git_revision import ROOT
+from tests.support.child_process import run_command
 from tests.support.node_process import NodeProcess
 
 
@@ -22,13 +20,5 @@ def fill(node: NodeProcess, values: Mapping[str, object], *, age: float = 60.0) 
     file = node.data_dir.with_suffix(".jsonl")
     file.write_text("".join(f"{json.dumps(line)}\n" for line in lines))
     command = [*node.prefix, sys.executable, "manage.py", "gossip", "import", str(file)]
-    env = node.environment()
-    if node.prefix:
-        # The prefix may select the code of an earlier release. Start a new process, because a
-        # preloaded fork would run the current code.
-        ended = subprocess.run(
-            command, cwd=ROOT, env=env, capture_output=True, timeout=120, check=False
-        )
-    else:
-        ended = run(command, cwd=ROOT, env=env, within=120)
-    assert ended.returncode == 0, ended.stderr.decode()
+    # A command with a prefix never runs in a fork, so the prefix can select an earlier release.
+    run_command(command, env=node.environment(), warm=True)

@@ -2,7 +2,6 @@
 
 import json
 import re
-import subprocess
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -13,7 +12,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from tests.support import system
-from tests.support.node_process import ROOT
+from tests.support.child_process import ROOT, BackgroundProcess
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 
@@ -75,31 +74,21 @@ def configured(text: str) -> Iterator[Prometheus]:
         (directory / "alerts.yml").write_text(rules)
         configuration = directory / "prometheus.yml"
         configuration.write_text(text)
-        log = directory / "log"
-        with log.open("wb") as output:
-            server = subprocess.Popen(
-                [
-                    program,
-                    f"--config.file={configuration}",
-                    f"--storage.tsdb.path={directory / 'data'}",
-                    f"--web.listen-address=127.0.0.1:{port}",
-                ],
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=subprocess.STDOUT,
-            )
-            try:
-                found = Prometheus(port)
+        command = [
+            program,
+            f"--config.file={configuration}",
+            f"--storage.tsdb.path={directory / 'data'}",
+            f"--web.listen-address=127.0.0.1:{port}",
+        ]
+        with BackgroundProcess(command) as server:
+            found = Prometheus(port)
 
-                def answers() -> bool:
-                    assert server.poll() is None, log.read_text()
-                    with suppress(OSError):
-                        found.firing()
-                        return True
-                    return False
+            def answers() -> bool:
+                assert server.child.poll() is None, server.text
+                with suppress(OSError):
+                    found.firing()
+                    return True
+                return False
 
-                eventually(answers, within=30)
-                yield found
-            finally:
-                server.terminate()
-                server.wait(30)
+            eventually(answers, within=30)
+            yield found

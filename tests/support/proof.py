@@ -12,7 +12,8 @@ from typing import Protocol
 
 import msgspec
 
-from tests.support.git_revision import ROOT, revision
+from tests.support.child_process import ROOT
+from tests.support.git_revision import revision
 from tests.support.result_files import keep, read
 
 PROOFS = ROOT / ".proofs"

@@ -1,13 +1,14 @@
 """A separate process that uses a node as a WSGI worker would, and runs code sent by a test."""
 
 import json
-import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from subprocess import PIPE
 from typing import Any
 
-from tests.support.node_process import ROOT, NodeProcess
+from tests.support.child_process import Process, running_process
+from tests.support.node_process import NodeProcess
 
 _PROGRAM = """
 import json, logging, os, sys, threading, time
@@ -56,7 +57,7 @@ for line in sys.stdin:
 class Shell:
     """Call it with Python code: it returns the value of the last line, or the text of an error."""
 
-    def __init__(self, process: "subprocess.Popen[str]") -> None:
+    def __init__(self, process: Process) -> None:
         self.process = process
 
     def __call__(self, code: str) -> Any:
@@ -79,15 +80,7 @@ def shell(
     """
     arguments = "" if green is True else green
     patch = f"import gevent.monkey; gevent.monkey.patch_all({arguments})" if green else ""
-    with subprocess.Popen(
-        [sys.executable, "-c", patch + _PROGRAM],
-        cwd=ROOT,
-        env=node.environment() | {"DJANGO_SETTINGS_MODULE": settings},
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        text=True,
-    ) as process:
-        try:
-            yield Shell(process)
-        finally:
-            process.kill()
+    command = [sys.executable, "-c", patch + _PROGRAM]
+    env = node.environment() | {"DJANGO_SETTINGS_MODULE": settings}
+    with running_process(command, env=env, stdin=PIPE, stdout=PIPE) as process:
+        yield Shell(process)

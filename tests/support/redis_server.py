@@ -6,7 +6,6 @@ The tests run the same program as `rungossip --with-redis`: `valkey-server` or `
 
 import shutil
 import signal
-import subprocess
 import weakref
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
@@ -19,6 +18,7 @@ from redis import Redis
 from redis.exceptions import RedisError
 
 from gossip.host.redis.server import _program
+from tests.support.child_process import Process, start_process, stop_process
 from tests.support.node_process import cpu_seconds, resident, suspend
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
@@ -39,7 +39,7 @@ class Server(ABC):
         self.directory = directory
         self.port = free_port()
         self.password: str | None = None
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: Process | None = None
 
     @property
     def is_running(self) -> bool:
@@ -57,10 +57,7 @@ class Server(ABC):
     def start(self) -> Self:
         """Start the server and wait until it answers."""
         assert self._process is None, "it runs already"
-        with self._output.open("ab") as output:
-            self._process = subprocess.Popen(
-                self.command(), cwd=self.directory, stdout=output, stderr=subprocess.STDOUT
-            )
+        self._process = start_process(self.command(), cwd=self.directory, log=self._output)
         eventually(self._answers)
         return self
 
@@ -100,7 +97,7 @@ class Server(ABC):
         return self.directory / f"{self.port}.log"
 
     @property
-    def _running(self) -> "subprocess.Popen[bytes]":
+    def _running(self) -> Process:
         assert self._process is not None, "it does not run"
         return self._process
 
@@ -114,10 +111,7 @@ class Server(ABC):
         return True
 
     def _end(self, number: signal.Signals) -> None:
-        if self._process is None:
-            return
-        self._process.send_signal(number)
-        self._process.wait(10)
+        stop_process(self._process, number, 10)
         self._process = None
 
 

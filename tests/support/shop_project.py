@@ -3,7 +3,7 @@
 import httpx
 
 from tests.support.admin_browser import NAME, PASSWORD
-from tests.support.guide import python_files
+from tests.support.manual import python_files
 from tests.support.temporary_projects import Checkout
 
 SETTINGS, GUIDE = "gossipnode/settings.py", "docs/django/databases.md"

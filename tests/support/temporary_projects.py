@@ -1,15 +1,15 @@
 """Temporary projects for tests: a Django site with the app, or an editable copy of this one."""
 
 import shutil
-import subprocess
 import sys
 from collections.abc import Mapping
 from contextlib import AbstractContextManager
 from pathlib import Path
+from subprocess import STDOUT
 
-from tests.support.fork_server import run
+from tests.support.child_process import ROOT, run_command, run_python
 from tests.support.logs import without_lag
-from tests.support.node_process import ROOT, Launch, NodeProcess
+from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port
 from tests.support.python_process import Shell, shell
 
@@ -21,6 +21,14 @@ INSTALLED_APPS = ["shop", "gossip"]
 DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": BASE_DIR / "site.db"}}
 TEMPLATES = [{"BACKEND": "django.template.backends.django.DjangoTemplates", "APP_DIRS": True}]
 """
+
+
+def append_to_files(directory: Path, files: Mapping[str, str]) -> None:
+    """Append each text and a newline to the named file, which is created if necessary."""
+    for name, text in files.items():
+        (file := directory / name).parent.mkdir(parents=True, exist_ok=True)
+        with file.open("a") as opened:
+            opened.write(f"{text}\n")
 
 
 class Project(NodeProcess):
@@ -38,27 +46,16 @@ class Project(NodeProcess):
 
     def add(self, files: Mapping[str, str]) -> None:
         """Append to these files of the package `shop`."""
-        for name, text in files.items():
-            (file := self.directory / "shop" / name).parent.mkdir(parents=True, exist_ok=True)
-            with file.open("a") as opened:
-                opened.write(f"{text}\n")
+        append_to_files(self.directory / "shop", files)
 
     def command(self) -> list[str]:
         return [sys.executable, "-m", "django", "rungossip"]
 
     def python(self, *words: str) -> tuple[int, str]:
         """Run Python with the project's settings; return the exit code and all output."""
-        ended = subprocess.run(
-            # Unbuffered, so that output and errors keep their order.
-            [sys.executable, "-u", *words],
-            cwd=self.directory,
-            env=self.environment(),
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            timeout=200,
-            check=False,
-        )
+        options = {"cwd": self.directory, "env": self.environment(), "status": None}
+        # Unbuffered, so that output and errors keep their order.
+        ended = run_python("-u", *words, stderr=STDOUT, **options)
         return ended.returncode, without_lag(ended.stdout)
 
     def shell(self, *, green: bool = False) -> AbstractContextManager[Shell]:
@@ -80,14 +77,10 @@ class Checkout(NodeProcess):
 
     def add(self, edits):
         """Append to these files."""
-        for name, text in edits.items():
-            (file := self.cwd / name).parent.mkdir(parents=True, exist_ok=True)
-            with file.open("a") as opened:
-                opened.write(f"\n{text}\n")
+        append_to_files(self.cwd, {name: f"\n{text}" for name, text in edits.items()})
 
     def manage(self, *words, status=0):
         """Run a command, and return all its output."""
-        ended = run([self.python, "manage.py", *words], cwd=self.cwd, env=self.environment())
-        output = (ended.stdout + ended.stderr).decode()
-        assert ended.returncode == status, output
-        return output
+        command = [self.python, "manage.py", *words]
+        ended = run_command(command, cwd=self.cwd, env=self.environment(), status=status, warm=True)
+        return ended.stdout + ended.stderr

@@ -1,5 +1,6 @@
-"""Waits for conditions in other processes, which offer no event to wait for."""
+"""Waits for conditions in other processes and threads, which offer no event to wait for."""
 
+import asyncio
 import time
 from collections.abc import Callable
 from typing import TypeVar
@@ -33,3 +34,10 @@ def eventually(
         if waited >= within:
             raise failure or AssertionError(f"not so within {within:g} seconds")
         time.sleep(min(max(_SHORTEST, waited / 10), _LONGEST) if pause is None else pause)
+
+
+async def until(condition: Callable[[], object], seconds: float = 20.0) -> None:
+    """Poll until the condition is met, and let other tasks run in the meantime."""
+    async with asyncio.timeout(seconds):
+        while not condition():
+            await asyncio.sleep(0.002)

@@ -1,15 +1,13 @@
 """The pytest plugin, which every pytest run loads if gossipnode is installed."""
 
 import os
-import subprocess
-import sys
 import tomllib
 from importlib.metadata import EntryPoint
 
 import pytest
 
 from gossip import testing_plugin
-from tests.support.manual import ROOT
+from tests.support.child_process import ROOT, run_python
 
 LOADED = """
 import sys
@@ -26,9 +24,7 @@ def test_pytest11_entry_point_loads_plugin() -> None:
 
 
 def test_importing_plugin_does_not_import_django_or_node_modules() -> None:
-    loaded = subprocess.run(
-        [sys.executable, "-c", LOADED], cwd=ROOT, capture_output=True, text=True, check=True
-    )
+    loaded = run_python("-c", LOADED)
     assert loaded.stdout == "['gossip', 'gossip.testing_plugin', 'gossip.version']\n"
 
 
@@ -51,13 +47,7 @@ def test_no_assert_rewrite_warning_if_package_is_imported_before_pytest(package:
         "no:cacheprovider",
         "tests/vectors",
     ]
-    ended = subprocess.run(
-        [sys.executable, "-c", f"import {package}, pytest; pytest.main({arguments})"],
-        cwd=ROOT,
-        env={"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
+    program = f"import {package}, pytest; pytest.main({arguments})"
+    ended = run_python("-c", program, env={"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"})
     assert "no tests collected" in ended.stdout, ended.stderr
     assert "cannot be rewritten" not in ended.stdout + ended.stderr

@@ -1,14 +1,13 @@
 """Looking up host names without delaying the rest of the process."""
 
 import asyncio
-import subprocess
-import sys
 import threading
 from typing import Any
 
 import pytest
 
 from gossip.transport.resolver import MAX_PENDING, Lookups
+from tests.support.child_process import run_python
 from tests.support.runtime_fakes import until
 
 
@@ -94,7 +93,5 @@ async def main():
 
 asyncio.run(main())
 """
-    ended = subprocess.run(
-        [sys.executable, "-c", program], capture_output=True, text=True, timeout=20, check=True
-    )
+    ended = run_python("-c", program, timeout=20)
     assert (ended.stdout, ended.stderr) == ("ended\n", "")

@@ -14,12 +14,23 @@ from gossip.core.events import FrameReceived, LinkBlocked, LinkId, LinkWritable
 from gossip.core.limits import Limits
 from gossip.core.replica.digests import CELLS, PARTS, element_of
 from gossip.core.replica.entries import MOST_AHEAD, Entry
-from gossip.core.replica.state import StateMap
 from gossip.core.wire.fields import RANGE, to_json, unpack
 from gossip.core.wire.messages import MOST_NAMED
 from tests.support.core_harness import Subject, kinds, pushed, sent, stored
 from tests.support.core_pair import LINK, Pair
-from tests.support.frames import WALL, Frame, exchange, join, packed, page, parts, root, row, sync
+from tests.support.frames import (
+    WALL,
+    Frame,
+    exchange,
+    join,
+    packed,
+    page,
+    parts,
+    root,
+    row,
+    state_of,
+    sync,
+)
 from tests.support.member_table import deliver_rows
 
 COMMON = [Entry(f"key {number:05}", 1, b"1") for number in range(3_000)]
@@ -36,13 +47,6 @@ def part_of(element: int) -> int:
 
 def entries(keys: Iterable[int], version: int) -> list[Entry]:
     return [Entry(f"key {number:05}", version, b"1") for number in keys]
-
-
-def state_of(*entries: Entry) -> StateMap:
-    state = StateMap()
-    for entry in entries:
-        state.merge(entry)
-    return state
 
 
 def root_of(*entries: Entry) -> Frame:

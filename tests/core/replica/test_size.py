@@ -1,7 +1,5 @@
 """Compares an entry's estimated size with its real memory use and with release 0.2's estimate."""
 
-import subprocess
-import sys
 import tracemalloc
 
 import msgspec
@@ -11,7 +9,7 @@ from gossip.core.limits import Limits
 from gossip.core.replica.canonical_json import normalise
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import size_of
-from tests.support.node_process import ROOT
+from tests.support.child_process import run_python
 from tests.support.system import needs_proc
 
 # Measure in a new process, which has no freed memory that could be reused and hide the growth.
@@ -40,8 +38,7 @@ print((resident() - before) / state.size)
     ("count", "length"), [(22_000, 10), (10_000, 1_000), (3_000, 10_000), (400, 130_000)]
 )
 def test_size_estimate_is_slightly_above_resident_memory(count: int, length: int) -> None:
-    command = [sys.executable, "-c", FILL, str(count), str(length)]
-    assert 0.7 < float(subprocess.check_output(command, cwd=ROOT)) <= 1
+    assert 0.7 < float(run_python("-c", FILL, str(count), str(length)).stdout) <= 1
 
 
 @pytest.mark.parametrize("length", [0, 1, 1_600, Limits().value])

@@ -5,14 +5,7 @@ import pytest
 from gossip.core.replica.digests import MODULUS, Root
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
-from tests.support.frames import entry
-
-
-def holding(*entries: Entry) -> StateMap:
-    state = StateMap()
-    for each in entries:
-        state.merge(each)
-    return state
+from tests.support.frames import entry, state_of
 
 
 def recomputed(state: StateMap) -> Root:
@@ -21,14 +14,14 @@ def recomputed(state: StateMap) -> Root:
 
 
 def test_entries_come_in_the_order_of_keys() -> None:
-    state = holding(entry("b"), entry("\U00010000"), entry("a"), entry("\uffff"))
+    state = state_of(entry("b"), entry("\U00010000"), entry("a"), entry("\uffff"))
     assert [each.key for each in state.entries()] == ["a", "b", "\uffff", "\U00010000"]
     state.merge(entry("ab"))
     assert [each.key for each in state.entries()] == ["a", "ab", "b", "\uffff", "\U00010000"]
 
 
 def test_entry_iterator_survives_concurrent_writes() -> None:
-    state = holding(entry("a"), entry("b"))
+    state = state_of(entry("a"), entry("b"))
     entries = state.entries()
     assert next(entries).key == "a"
     state.merge(entry("aa"))
@@ -39,7 +32,7 @@ def test_entry_iterator_survives_concurrent_writes() -> None:
 @pytest.mark.parametrize("size", [1, 5_000])
 def test_root_hash_reflects_all_merges_and_removals(size: int) -> None:
     """The root hash is correct whether changes are hashed on demand or because many accumulated."""
-    state = holding(*(Entry(f"{number}", 1, b'"%b"' % (b"x" * size)) for number in range(700)))
+    state = state_of(*(Entry(f"{number}", 1, b'"%b"' % (b"x" * size)) for number in range(700)))
     assert state.root == recomputed(state)
     state.merge(entry("0", 2))
     state.merge(entry("0", 3))
@@ -50,12 +43,12 @@ def test_root_hash_reflects_all_merges_and_removals(size: int) -> None:
 
 def test_pending_changes_are_hashed_even_if_root_hash_is_never_read() -> None:
     entries = [Entry(f"{number}", 1, b"1") for number in range(5_000)]
-    holding(*entries)
+    state_of(*entries)
     assert sum(each._hashes is None for each in entries) < 600
 
 
 def test_size_tracks_replaced_and_removed_entries() -> None:
-    state = holding(entry("k", 1, b"1" * 5_000))
+    state = state_of(entry("k", 1, b"1" * 5_000))
     large = state.size
     tombstone = entry("k", 2, None)
     state.merge(tombstone)

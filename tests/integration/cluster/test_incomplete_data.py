@@ -14,7 +14,7 @@ from gossipnode.client import AsyncClient, Client, Unavailable
 from tests.integration.http_api.test_errors_of_full_or_damaged_node import SMALL, damage
 from tests.support.cli_process import Script
 from tests.support.closed_port import CLOSED
-from tests.support.node_process import NodeProcess
+from tests.support.node_process import NodeProcess, started
 from tests.support.ports import free_port
 from tests.support.prefilled_database import fill
 from tests.support.python_process import shell
@@ -94,13 +94,10 @@ def provisional(tmp_path: Path) -> Iterator[NodeProcess]:
         "GOSSIP_FOUND_AFTER": "never",
     }
     node = NodeProcess(free_port(), tmp_path / "provisional", settings=settings)
-    node.start()
-    try:
+    with started(node):
         with Client(url(node), retries=12) as client:
             eventually(lambda: client.health().reasons[0].startswith("provisional"))
         yield node
-    finally:
-        node.kill()
 
 
 def test_node_that_has_never_synced_does_not_claim_that_keys_do_not_exist(
@@ -185,8 +182,7 @@ def test_reading_missing_key_raises_unavailable_while_initial_sync_is_stalled(
     small = NodeProcess(free_port(), tmp_path / "small", settings=settings)
     with large, Client(url(small), retries=12) as client:
         large.pause()
-        small.start()
-        try:
+        with started(small):
             # Create the key before the sync fills the quota. `check_no_absence` then only replaces
             # the value, which needs no extra space.
             client.set("held", "here")
@@ -196,5 +192,3 @@ def test_reading_missing_key_raises_unavailable_while_initial_sync_is_stalled(
             with pytest.raises(Unavailable, match="behind"):
                 asyncio.run(read_missing())
             check_copies(small, tmp_path, "held", by_url=True)
-        finally:
-            small.kill()

@@ -4,7 +4,7 @@ import time
 from pathlib import Path
 
 from tests.support.cluster import Cluster
-from tests.support.node_process import NodeProcess
+from tests.support.node_process import NodeProcess, started
 from tests.support.ports import free_ports
 from tests.support.waiting import eventually
 
@@ -53,9 +53,7 @@ def test_nodes_advertising_same_public_url_stay_active_and_replicate(tmp_path: P
     for node in nodes[1:]:
         node.settings["GOSSIP_BOOTSTRAP_PEERS"] = first
     cluster = Cluster.of(nodes)
-    try:
-        for node in nodes:
-            node.start()
+    with started(*nodes):
         for node in nodes:
             node.wait_ready()
         eventually(lambda: all_listed(cluster), within=20)
@@ -65,8 +63,6 @@ def test_nodes_advertising_same_public_url_stay_active_and_replicate(tmp_path: P
         for node in nodes:
             node.client.set(f"by/{node.port}", 1)
         eventually(lambda: all(len(client.data("by/")) == 3 for client in cluster.clients))
-    finally:
-        cluster.kill()
 
 
 def reasons(node: NodeProcess) -> str:

@@ -4,7 +4,6 @@ import shutil
 import signal
 import sqlite3
 import stat
-import subprocess
 import sys
 from contextlib import closing
 from pathlib import Path
@@ -12,8 +11,9 @@ from pathlib import Path
 import pytest
 
 from tests.integration.commands.test_database_of_commands import WITHOUT_PRIVILEGE, manage
+from tests.support.child_process import running_process
 from tests.support.cluster import Cluster
-from tests.support.node_process import ROOT, NodeProcess, migrated
+from tests.support.node_process import NodeProcess, migrated
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 
@@ -103,12 +103,11 @@ def test_backup_removes_partial_files_on_sigterm(node: NodeProcess, tmp_path: Pa
     with closing(sqlite3.connect(node.data_dir / "gossip.sqlite3")) as other:
         # Hold a lock that blocks the backup, so that the signal arrives while it is running.
         other.executescript("PRAGMA journal_mode=DELETE; BEGIN EXCLUSIVE")
-        with subprocess.Popen(command, cwd=ROOT, env=node.environment()) as process:
-            try:
-                eventually(lambda: any(backups.glob(".one.*/gossip.sqlite3")), within=30)
-            finally:
-                process.terminate()
-                other.rollback()
+        with running_process(command, env=node.environment()) as process:
+            eventually(lambda: any(backups.glob(".one.*/gossip.sqlite3")), within=30)
+            process.terminate()
+            other.rollback()
+            process.wait(60)
     assert (process.returncode, list(backups.iterdir())) == (128 + signal.SIGTERM, [])
 
 

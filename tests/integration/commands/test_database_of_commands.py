@@ -2,16 +2,15 @@
 
 import os
 import shlex
-import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
 from tests.integration.storage.test_postgresql import database, settings
+from tests.support.child_process import clean_environment, run_command
 from tests.support.closed_port import CLOSED
-from tests.support.fork_server import fits, run
-from tests.support.node_process import ROOT, NodeProcess, clean_environment
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 
 __all__ = ["database", "settings"]
@@ -29,12 +28,9 @@ def manage(
 ) -> tuple[int, str, list[str]]:
     """Run `manage.py`, and return the exit status, stdout and the lines of stderr."""
     command = [*prefix, sys.executable, "manage.py", *arguments]
-    env = clean_environment() | {"DJANGO_SUPERUSER_PASSWORD": "long-enough-1"} | variables
-    if fits(command, env):
-        done = run(command, cwd=ROOT, env=env)
-    else:
-        done = subprocess.run(command, check=False, cwd=ROOT, env=env, capture_output=True)
-    return done.returncode, done.stdout.decode(), done.stderr.decode().splitlines()
+    env = clean_environment(DJANGO_SUPERUSER_PASSWORD="long-enough-1") | variables
+    done = run_command(command, env=env, status=None, warm=True)
+    return done.returncode, done.stdout, done.stderr.splitlines()
 
 
 @pytest.mark.parametrize(
@@ -98,16 +94,11 @@ def test_export_fails_if_shell_mangles_unquoted_database_url(tmp_path: Path) -> 
         # The quoted URL reaches the command intact, and fails only because its port is closed.
         settings.write_text(f"DATABASE_URL={value}\n".replace("db.example", f"localhost:{CLOSED}"))
         export = f"{shlex.quote(sys.executable)} manage.py gossip export -"
-        done = subprocess.run(
+        done = run_command(
             ["sh", "-c", f"set -a; . {shlex.quote(str(settings))}; set +a; exec {export}"],
-            check=False,
-            cwd=ROOT,
-            env=clean_environment() | {"GOSSIP_DATA_DIR": str(tmp_path)},
-            capture_output=True,
-            text=True,
-            timeout=60,
+            env=clean_environment(GOSSIP_DATA_DIR=str(tmp_path)),
+            status=1,
         )
-        assert done.returncode == 1
         assert problem in done.stderr
         assert '"entries"' not in done.stdout
 

@@ -6,7 +6,6 @@ Tests that need the default ports run in their own network namespace, where thos
 import functools
 import os
 import re
-import subprocess
 import sys
 from contextlib import ExitStack, closing
 from pathlib import Path
@@ -15,10 +14,11 @@ import pytest
 
 from gossip.conf.variables import VARIABLES
 from tests.support.admin_browser import NAME, PASSWORD, Browser
+from tests.support.child_process import ROOT, BackgroundProcess, checkout_environment, run_python
 from tests.support.manual import commands, text_of
 from tests.support.network_namespace import in_own_network, skip_without_own_network
 from tests.support.node_client import Client
-from tests.support.node_process import ROOT, NodeProcess, clean_environment
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.system import program
 from tests.support.waiting import eventually
@@ -29,37 +29,21 @@ WORKER = f"{RUNGOSSIP} --no-web"
 RUNSERVER = "python manage.py runserver"
 
 
-class Terminal(subprocess.Popen):
-    """A command that runs in a directory, with its output in a file."""
+class Terminal(BackgroundProcess):
+    """A command line that runs in a directory, with the programs of the virtual environment."""
 
     def __init__(self, line, directory):
-        self.log = directory / f"{len(list(directory.glob('*.log')))}.log"
-        variables = {
-            "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
-            "PYTHONPATH": str(ROOT),
-        }
+        env = checkout_environment(PATH=f"{Path(sys.executable).parent}:{os.environ['PATH']}")
         if "createsuperuser" in line:
             line += f" --noinput --username {NAME} --email a@example.org"
-            variables["DJANGO_SUPERUSER_PASSWORD"] = PASSWORD
-        with self.log.open("w") as output:
-            super().__init__(
-                ["bash", "-c", f"exec env {line}"],
-                cwd=directory,
-                env=clean_environment() | variables,
-                stdout=output,
-                stderr=output,
-            )
+            env["DJANGO_SUPERUSER_PASSWORD"] = PASSWORD
+        super().__init__(["bash", "-c", f"exec env {line}"], cwd=directory, env=env)
 
-    @property
-    def output(self):
-        return self.log.read_text()
-
-    def lines(self, event):
-        return re.findall(rf"event=(?:{event})\b.*", self.output)
+    def events(self, event):
+        return re.findall(rf"event=(?:{event})\b.*", self.text)
 
     def stop(self):
-        self.terminate()
-        assert self.wait(30) == 0, self.output
+        assert super().stop(timeout=30) == 0, self.text
 
 
 class Clone(ExitStack):
@@ -70,23 +54,17 @@ class Clone(ExitStack):
         self.directory = directory
         (directory / "manage.py").symlink_to(ROOT / "manage.py")
 
-    def _open(self, line):
-        terminal = self.enter_context(Terminal(line, self.directory))
-        self.callback(terminal.kill)
-        self.callback(lambda: print(f"$ {line}\n{terminal.output}"))
-        return terminal
-
     def run(self, line, status=0):
-        terminal = self._open(line)
-        assert terminal.wait(120) == status, terminal.output
-        assert "Traceback" not in terminal.output
-        return terminal.output
+        terminal = self.enter_context(Terminal(line, self.directory))
+        assert terminal.wait(120) == status, terminal.text
+        assert "Traceback" not in terminal.text
+        return terminal.text
 
     def start(self, line):
-        terminal = self._open(line)
+        terminal = self.enter_context(Terminal(line, self.directory))
         events = "standing_by|node" if "--no-web" in line else "standing_by|listening"
-        eventually(lambda: terminal.lines(events) or terminal.poll() is not None, within=60)
-        assert terminal.poll() is None, terminal.output
+        eventually(lambda: terminal.events(events) or terminal.child.poll() is not None, within=60)
+        assert terminal.child.poll() is None, terminal.text
         return terminal
 
     def make_user(self):
@@ -150,7 +128,7 @@ def assert_reaches(peer, port):
 @pytest.mark.parametrize("server", [DAPHNE, RUNSERVER])
 def test_server_without_options_uses_same_data_directory_as_manage_py(clone, server):
     clone.make_user()
-    [line] = clone.start(server).lines("listening")
+    [line] = clone.start(server).events("listening")
     assert "url=http://127.0.0.1:8000" in line
     assert f"{clone.directory}/data/3001" in line
     Client(8000).set("colour", "blue")
@@ -171,35 +149,35 @@ def test_daphne_and_rungossip_form_one_node_and_take_over_from_each_other(clone,
         running[first].stop()
         assert_reaches(Client(3002), second)
         running[first] = clone.start(lines[first])
-        assert not running[first].lines("urls_differ")
+        assert not running[first].events("urls_differ")
     assert clone.nodes() == ["3001", "3002"]
 
 
 @on_default_ports
 def test_rungossip_runs_as_worker_when_daphne_has_same_port(clone):
     daphne, worker = clone.start(f"{DAPHNE} -p 3001"), clone.start(RUNGOSSIP)
-    [line] = worker.lines("running_as_worker")
+    [line] = worker.events("running_as_worker")
     assert "--no-web" in line
     assert_reaches(peer := clone.peer_of(3001), 3001)
     daphne.stop()
-    eventually(lambda: worker.lines("node"))
+    eventually(lambda: worker.events("node"))
     daphne = clone.start(f"{DAPHNE} -p 3001")
     assert_reaches(peer, 3001)
     worker.stop()
     assert_reaches(peer, 3001)
-    assert not daphne.lines("urls_differ") + worker.lines("urls_differ")
+    assert not daphne.events("urls_differ") + worker.events("urls_differ")
 
 
 @on_default_ports
 @pytest.mark.parametrize("order", [(DAPHNE, WORKER), (WORKER, DAPHNE)])
 def test_daphne_and_worker_with_different_public_urls_log_which_variables_to_set(clone, order):
     first, second = map(clone.start, order)
-    [line] = second.lines("urls_differ")
+    [line] = second.events("urls_differ")
     second.stop()
     first.stop()
     advice = " ".join(re.findall(r'[A-Z_]+=[^\s"]+', line))
     worker, daphne = clone.start(f"{advice} {WORKER}"), clone.start(DAPHNE)
-    assert not daphne.lines("urls_differ")
+    assert not daphne.events("urls_differ")
     assert_reaches(peer := clone.peer_of(8000), 8000)
     worker.stop()
     assert_reaches(peer, 8000)
@@ -213,7 +191,7 @@ def test_process_refuses_to_share_data_directory_with_its_bootstrap_peer(clone):
     daphne.stop()
     clone.start(f"{joining(8000)} {RUNGOSSIP}")
     assert "another GOSSIP_DATA_DIR" in clone.run(DAPHNE, status=1)
-    [line] = clone.start(f"{joining(3001)} {DAPHNE}").lines("other_data_dir")
+    [line] = clone.start(f"{joining(3001)} {DAPHNE}").events("other_data_dir")
     assert re.search("data/8000.*data/3001", line)
     assert_reaches(Client(3001), 8000)
 
@@ -221,7 +199,7 @@ def test_process_refuses_to_share_data_directory_with_its_bootstrap_peer(clone):
 @on_default_ports
 def test_daphne_warns_when_explicit_port_changes_data_directory(clone):
     clone.start(DAPHNE).stop()
-    [line] = clone.start(f"{DAPHNE} -p 8000").lines("other_data_dir")
+    [line] = clone.start(f"{DAPHNE} -p 8000").events("other_data_dir")
     assert re.search("data/8000.*data/3001", line)
 
 
@@ -229,7 +207,7 @@ def test_daphne_warns_when_explicit_port_changes_data_directory(clone):
 def test_daphne_warns_when_own_public_url_differs_from_worker_url(clone):
     clone.start(RUNGOSSIP)
     given = "GOSSIP_PUBLIC_URL=ws://127.0.0.2:8000/ws"
-    [line] = clone.start(f"{given} {DAPHNE} -b 127.0.0.2").lines("urls_differ")
+    [line] = clone.start(f"{given} {DAPHNE} -b 127.0.0.2").events("urls_differ")
     assert given in line
 
 
@@ -245,23 +223,23 @@ def test_public_url_with_different_port_gives_advice_to_set_port(clone, first):
     port, other = free_port(), free_port()
     second = f"PORT={port} GOSSIP_PUBLIC_URL=ws://localhost:{other}/ws {RUNGOSSIP}"
     if first:
-        assert not clone.start(first.format(port)).lines("port_differs")
+        assert not clone.start(first.format(port)).events("port_differs")
         said = clone.run(f"GOSSIP_BOOTSTRAP_PEERS=ws://localhost:{port}/ws {second}", status=1)
     else:
-        [said] = clone.start(second).lines("port_differs")
+        [said] = clone.start(second).events("port_differs")
     assert f"Set PORT={other}" in said
 
 
 def test_rungossip_becomes_standby_for_daphne_behind_local_proxy(clone):
     port, url = free_port(), f"GOSSIP_PUBLIC_URL=ws://localhost:{free_port()}/ws"
     clone.start(f"{url} {DAPHNE} -p {port}")
-    assert clone.start(f"{url} PORT={port} {RUNGOSSIP}").lines("standing_by")
+    assert clone.start(f"{url} PORT={port} {RUNGOSSIP}").events("standing_by")
 
 
 @pytest.mark.parametrize("server", [DAPHNE + " -p {}", "PORT={} " + RUNGOSSIP])
 def test_node_warns_about_dotenv_variables_missing_from_environment(clone, server):
     (clone.directory / ".env").write_text("GOSSIP_API_TOKENS=a-secret\nGOSSIP_FANOUT=4\n")
-    [line] = clone.start(f"GOSSIP_FANOUT=4 {server.format(free_port())}").lines("dotenv_ignored")
+    [line] = clone.start(f"GOSSIP_FANOUT=4 {server.format(free_port())}").events("dotenv_ignored")
     assert "ignores GOSSIP_API_TOKENS in that file" in line
     assert "set -a; . ./.env; set +a" in line
     assert "a-secret" not in line
@@ -269,7 +247,7 @@ def test_node_warns_about_dotenv_variables_missing_from_environment(clone, serve
 
 def test_runserver_logs_warning_about_port_in_dotenv(clone):
     (clone.directory / ".env").write_text("PORT=3005\n")
-    [line] = clone.start(f"{RUNSERVER} --noreload {free_port()}").lines("other_data_dir")
+    [line] = clone.start(f"{RUNSERVER} --noreload {free_port()}").events("other_data_dir")
     assert re.search("data/3001.*PORT=3005.*data/3005", line)
 
 
@@ -279,7 +257,7 @@ def test_web_process_with_redis_and_no_worker_suggests_rungossip_no_web(clone, s
     refused = Client(port).post("colour", "blue")
     assert refused.status == 503
     assert "`manage.py rungossip --no-web`" in refused.json["message"]
-    assert "`manage.py rungossip --no-web`" in web.lines("worker_missing")[0]
+    assert "`manage.py rungossip --no-web`" in web.events("worker_missing")[0]
 
 
 def test_superuser_can_log_in_to_admin_under_runserver_on_custom_port(clone):
@@ -336,9 +314,7 @@ def test_readme_lists_actual_default_settings():
 
 def test_pytest_without_dev_requirements_prints_install_command():
     program = "import sys, pytest; sys.modules['django'] = None; pytest.main(['--collect-only'])"
-    ended = subprocess.run(
-        [sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=False
-    )
+    ended = run_python("-c", program, status=None)
     [line] = (ended.stdout + ended.stderr).splitlines()
     assert ended.returncode == 1
     assert "pip install -r requirements-dev.txt" in line
@@ -351,7 +327,7 @@ def test_pytest_runs_quick_tests_by_default_and_all_tests_of_named_file():
             f"import sys, pytest; sys.modules.update(dict.fromkeys({without}));"
             f"sys.exit(pytest.main([*{options}, *{words}]))"
         )
-        return subprocess.check_output([sys.executable, "-c", program], cwd=ROOT, text=True)
+        return run_python("-c", program).stdout
 
     plain, quick = (re.findall(".*::.*", it) for it in (collected(), collected("-m", "quick")))
     assert len(plain) == len(quick) > 1_000
@@ -365,9 +341,7 @@ def test_manage_py_test_points_to_pytest(clone):
 
 def test_manage_py_without_the_requirements_says_how_to_install_them():
     # With -S, Python finds no installed package.
-    command = [sys.executable, "-S", ROOT / "manage.py", "--help"]
-    ended = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert ended.returncode == 1
+    ended = run_python("-S", ROOT / "manage.py", "--help", status=1)
     (line,) = ended.stderr.splitlines()
     assert line.startswith("No module named 'django'.")
     assert "pip install -r requirements.txt" in line

@@ -2,14 +2,13 @@
 
 import os
 import re
-import sys
 from pathlib import Path
 
 import pytest
 
 from gossip.management.transfer.files import atomic_write
-from tests.support.fork_server import run
-from tests.support.node_process import ROOT, NodeProcess
+from tests.support.child_process import run_python
+from tests.support.node_process import NodeProcess
 
 
 def gossip(node: NodeProcess, *arguments: str, given: bytes = b"") -> tuple[int, bytes, str]:
@@ -19,8 +18,8 @@ def gossip(node: NodeProcess, *arguments: str, given: bytes = b"") -> tuple[int,
     test_database_of_commands.py checks, and progress reports, which appear only on slow
     machines.
     """
-    command = [sys.executable, "manage.py", "gossip", *arguments]
-    done = run(command, cwd=ROOT, env=node.environment(), given=given)
+    options = {"env": node.environment(), "input": given, "text": False}
+    done = run_python("manage.py", "gossip", *arguments, status=None, warm=True, **options)
     errors = done.stderr.decode().splitlines(keepends=True)
     passing = re.compile(r"gossipnode: the database is .*\n|\w+ [\d, of]+ entries\n")
     errors = [line for line in errors[:-1] if not passing.fullmatch(line)] + errors[-1:]

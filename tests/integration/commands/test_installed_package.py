@@ -1,14 +1,14 @@
 """Tests the package as users install it: from a wheel, and from a Git URL."""
 
 import shutil
-import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
 from gossip import __version__
-from tests.support.node_process import ROOT, NodeProcess, clean_environment
+from tests.support.child_process import ROOT, clean_environment, run_command
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.system import program
 from tests.support.waiting import eventually
@@ -26,11 +26,7 @@ def run(*command: str | Path, cwd: Path) -> str:
         for name, value in clean_environment().items()
         if name != "PYTHONPATH" and not name.startswith("GIT_")
     }
-    done = subprocess.run(
-        command, cwd=cwd, env=environment, capture_output=True, text=True, check=False, timeout=280
-    )
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
+    return run_command(command, cwd=cwd, env=environment, timeout=280).stdout
 
 
 class InstalledNode(NodeProcess):

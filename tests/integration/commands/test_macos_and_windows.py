@@ -1,13 +1,13 @@
 """Behaviour on macOS and Windows, which these tests imitate by hiding features of Linux."""
 
-import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
 from tests.support import system
-from tests.support.node_process import ROOT, Launch, NodeProcess, clean_environment
+from tests.support.child_process import clean_environment, run_command, run_python
+from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port
 
 WITHOUT_PROC = ("unshare", "-m", "sh", "-c", 'mount -t tmpfs none /proc && exec "$@"', "-")
@@ -27,7 +27,7 @@ del signal.SIGHUP, signal.SIGKILL, socket.AF_UNIX
 @pytest.mark.full
 def test_shell_reaches_node_with_long_data_directory_path_without_proc_filesystem(tmp_path):
     system.program("unshare")
-    probe = subprocess.run([*WITHOUT_PROC, "true"], capture_output=True, check=False)
+    probe = run_command([*WITHOUT_PROC, "true"], status=None)
     system.needs("permission to create a mount namespace", probe.returncode == 0)
     data_dir = tmp_path / ("d" * 120)
     node = NodeProcess(free_port(), data_dir, launch=Launch.DAPHNE)
@@ -35,7 +35,7 @@ def test_shell_reaches_node_with_long_data_directory_path_without_proc_filesyste
     code = "from gossip import services; services.set('from-shell', 2)"
     with node:
         shell = [*WITHOUT_PROC, sys.executable, "manage.py", "shell", "-c", code]
-        subprocess.run(shell, cwd=ROOT, env=node.environment(), check=True, timeout=60)
+        run_command(shell, env=node.environment())
         assert node.client.read("from-shell").json["data"] == 2
     # The node has now been killed, so it had no chance to clean up.
     assert data_dir not in [link.resolve() for link in Path("/tmp").glob("gossip-*/link")]
@@ -48,10 +48,7 @@ def run_like_windows(tmp_path):
     env = clean_environment() | {"PYTHONPATH": str(tmp_path), "GOSSIP_DATA_DIR": str(tmp_path)}
 
     def run(*arguments):
-        command = [sys.executable, *arguments]
-        return subprocess.run(
-            command, cwd=ROOT, env=env, capture_output=True, text=True, check=False, timeout=60
-        )
+        return run_python(*arguments, env=env, status=None)
 
     return run
 

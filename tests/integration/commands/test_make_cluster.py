@@ -5,11 +5,9 @@ import re
 import shlex
 import signal
 import socket
-import subprocess
 import sys
 from argparse import ArgumentParser
 from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -18,36 +16,26 @@ import httpx
 import pytest
 
 from devtools.demo_cluster import PORTS
+from tests.support.child_process import BackgroundProcess, clean_environment
 from tests.support.node_client import Client
-from tests.support.node_process import ROOT, clean_environment
 from tests.support.ports import free_row
 from tests.support.waiting import eventually
 
 
-class Demo:
+class Demo(BackgroundProcess):
     """Runs `devtools.demo_cluster`, and tracks its output and the processes that it starts."""
 
     def __init__(self, temporary: Path, port: int) -> None:
         self._directory = temporary
-        self.program = subprocess.Popen(
-            [sys.executable, "-m", "devtools.demo_cluster"],
-            cwd=ROOT,
-            env=clean_environment()
-            | {"PORT": str(port), "TMPDIR": str(temporary), "GOSSIP_LEASE_TERM": "1000"},
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-        )
-        self.printed = ""
+        env = clean_environment(PORT=str(port), TMPDIR=str(temporary), GOSSIP_LEASE_TERM="1000")
+        super().__init__([sys.executable, "-m", "devtools.demo_cluster"], env=env)
 
-    def read_until(self, end: str) -> str:
-        """Read the output up to a line that contains this text; return all of it."""
-        assert self.program.stdout is not None
-        for line in self.program.stdout:
-            self.printed += line
-            if end in line:
-                return self.printed
-        raise AssertionError(f"it ended:\n{self.printed}")
+    def kill(self) -> None:
+        """Also kill the processes that the demo started outside its process group."""
+        self.child.kill()
+        for pid in self.processes():
+            os.kill(pid, signal.SIGKILL)
+        super().kill()
 
     def processes(self) -> list[int]:
         """Return the PIDs of the processes that the demo started and that are still running.
@@ -60,7 +48,7 @@ class Demo:
                 about = (process / "cmdline").read_bytes() + (process / "environ").read_bytes()
             except OSError:
                 continue  # it ended, or is about to
-            if os.fsencode(self._directory) in about and int(process.name) != self.program.pid:
+            if os.fsencode(self._directory) in about and int(process.name) != self.child.pid:
                 found.append(int(process.name))
         return found
 
@@ -72,18 +60,6 @@ class Demo:
         return True
 
 
-@contextmanager
-def demo(temporary: Path, port: int) -> Iterator[Demo]:
-    shown = Demo(temporary, port)
-    try:
-        yield shown
-    finally:
-        shown.program.kill()
-        for pid in shown.processes():
-            os.kill(pid, signal.SIGKILL)
-        shown.program.communicate()
-
-
 @pytest.fixture
 def temporary() -> Iterator[Path]:
     """A temporary directory with a short path, because Unix socket paths have a length limit."""
@@ -92,8 +68,9 @@ def temporary() -> Iterator[Path]:
 
 
 def test_demo_starts_cluster_survives_worker_crash_and_cleans_up(temporary: Path) -> None:
-    with demo(temporary, free_row(PORTS).start) as shown:
-        printed = shown.read_until("Ctrl-C")
+    with Demo(temporary, free_row(PORTS).start) as shown:
+        shown.wait_for("Ctrl-C")
+        printed = shown.text
         clients = [Client(int(port)) for port in re.findall(r"http://localhost:(\d+)/ ", printed)]
         assert len(clients) == PORTS
         write, read = re.findall(r"^  (curl .*)$", printed, re.MULTILINE)
@@ -113,30 +90,31 @@ def test_demo_starts_cluster_survives_worker_crash_and_cleans_up(temporary: Path
         # because no other process would.
         (worker,) = re.findall(r"a worker, pid (\d+)", printed)
         os.kill(int(worker), signal.SIGKILL)
-        shown.read_until("worker-1 ended (SIGKILL)")
+        shown.wait_for("worker-1 ended (SIGKILL)")
         eventually(lambda: clients[-1].post("after", 1).status == 201, within=20)
-        shown.program.send_signal(signal.SIGINT)
-        assert shown.program.wait(20) == 0
+        shown.child.send_signal(signal.SIGINT)
+        assert shown.child.wait(20) == 0
         assert shown.processes() == []
         assert list(temporary.iterdir()) == []
 
 
 @pytest.mark.full
 def test_killed_demo_leaves_no_processes(temporary: Path) -> None:
-    with demo(temporary, free_row(PORTS).start) as shown:
-        shown.read_until("starting")
+    with Demo(temporary, free_row(PORTS).start) as shown:
+        shown.wait_for("starting")
         # Wait for every process except the standby worker, which starts last.
         eventually(lambda: len(shown.processes()) == 6, within=20)
-        shown.program.kill()
+        shown.child.kill()
         eventually(shown.leaves_nothing, within=20)
 
 
 def test_demo_exits_with_error_if_port_is_in_use(temporary: Path) -> None:
     first, _, taken, _ = free_row(PORTS)
-    with socket.create_server(("127.0.0.1", taken)), demo(temporary, first) as shown:
-        printed = shown.read_until("gossipnode: ")
+    with socket.create_server(("127.0.0.1", taken)), Demo(temporary, first) as shown:
+        shown.wait_for("gossipnode: ")
+        printed = shown.text
         assert f"{taken} cannot be bound (Address already in use)" in printed
-        assert shown.program.wait(10) == 1
+        assert shown.child.wait(10) == 1
         assert list(temporary.iterdir()) == []
 
 

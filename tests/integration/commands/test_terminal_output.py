@@ -1,22 +1,24 @@
 """What a real node prints on a terminal, and the `ready` event that it logs everywhere else."""
 
 import re
-import subprocess
+import signal
 from contextlib import ExitStack
+from subprocess import PIPE
 from threading import Timer
 
 import pytest
 
 from gossip import __version__
 from gossip.utils.explanations import explain_reason
+from tests.support.child_process import running_process
 from tests.support.manual import Command, commands
-from tests.support.node_process import ROOT, Launch, NodeProcess
+from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port, free_ports
 from tests.support.terminal import OnTerminal
 
 
 def on_terminal(node):
-    return OnTerminal(node.command(), node.environment())
+    return OnTerminal(node.command(), env=node.environment())
 
 
 def without_times_and_version(text):
@@ -45,7 +47,7 @@ def test_terminal_shows_startup_lines_under_every_server(tmp_path, launch):
     node = NodeProcess(free_port(), tmp_path / "node", launch=launch)
     with on_terminal(node) as terminal:
         terminal.wait_for("Ready. This node started a cluster")
-        terminal.interrupt()
+        terminal.stop(signal.SIGINT, timeout=60)
     assert f"Starting gossipnode {__version__}." in terminal.text
     assert f"Data directory: {node.data_dir}\n" in terminal.text
     assert re.findall(r"Status page: http://[\w.]+:(\d+)/\n", terminal.text) == [str(node.port)]
@@ -69,11 +71,8 @@ def test_terminal_shows_remedy_of_health_problem_until_node_is_ready(tmp_path):
 @pytest.mark.parametrize("launch", [Launch.RUNGOSSIP, Launch.DAPHNE])
 def test_pipe_receives_only_logfmt_with_ready_event(tmp_path, launch):
     node = NodeProcess(free_port(), tmp_path / "node", launch=launch)
-    lines = []
-    with subprocess.Popen(
-        node.command(), cwd=ROOT, env=node.environment(), stderr=subprocess.PIPE, text=True
-    ) as process:
-        deadline = Timer(60, process.kill)
+    with running_process(node.command(), env=node.environment(), stderr=PIPE) as process:
+        lines, deadline = [], Timer(60, process.kill)
         deadline.start()
         try:
             for line in process.stderr:
@@ -83,7 +82,6 @@ def test_pipe_receives_only_logfmt_with_ready_event(tmp_path, launch):
                     process.terminate()
         finally:
             deadline.cancel()
-            process.kill()
     assert all(re.match(r"timestamp=\S+Z level=\w+ event=", line) for line in lines), lines
     [ready] = [line for line in lines if "event=ready" in line]
     assert f" level=info event=ready version={__version__} " in ready

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.support import system
+from tests.support.child_process import ROOT, run_command
 from tests.support.nginx import nginx
-from tests.support.node_process import ROOT
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.full
@@ -20,7 +20,7 @@ LONG = f"{'a' * 60}.example"
 def run(directory: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     system.program("openssl")
     command = ["sh", str(ROOT / "docs" / "deployment" / "certificate.sh"), *arguments]
-    return subprocess.run(command, check=False, cwd=directory, capture_output=True, text=True)
+    return run_command(command, cwd=directory, status=None)
 
 
 @pytest.fixture(scope="module")

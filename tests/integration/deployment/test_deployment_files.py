@@ -6,8 +6,6 @@ checked as text.
 
 import json
 import re
-import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import ExitStack
 from http.client import HTTPConnection
@@ -18,11 +16,12 @@ import pytest
 from gossip.conf.variables import VARIABLES
 from tests.integration.deployment.test_reverse_proxies import log_in
 from tests.support.certificate import certified
+from tests.support.child_process import ROOT, run_python
 from tests.support.closed_port import CLOSED
 from tests.support.decoy_service import Trap
 from tests.support.multi_process_node import ScaledNode
 from tests.support.nginx import NAME, Nginx, below_a_path, nginx
-from tests.support.node_process import ROOT, NodeProcess
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.tls_client import TlsClient, dialed_by_tls
 from tests.support.waiting import eventually
@@ -140,8 +139,7 @@ def health_check(port: int, **variables: str) -> int:
     program, *arguments = json.loads(re.findall(r"^    CMD (\[.*\])$", text, re.MULTILINE)[0])
     assert program == "python"
     environment = {"PORT": str(port), **variables}
-    command = [sys.executable, *arguments]
-    return subprocess.run(command, check=False, env=environment, capture_output=True).returncode
+    return run_python(*arguments, env=environment, status=None).returncode
 
 
 @pytest.mark.full
@@ -226,7 +224,5 @@ def test_systemd_units_run_valid_commands(file: Path) -> None:
     (command,) = re.findall(
         r"^ExecStart=/opt/gossipnode/\.venv/bin/python (.*)$", file.read_text(), re.MULTILINE
     )
-    done = subprocess.run(
-        [sys.executable, *command.split(), "--help"], check=True, cwd=ROOT, capture_output=True
-    )
-    assert b"GOSSIP_REDIS_URL" in done.stdout
+    done = run_python(*command.split(), "--help")
+    assert "GOSSIP_REDIS_URL" in done.stdout

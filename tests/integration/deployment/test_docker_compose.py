@@ -1,8 +1,6 @@
 """Checks of docker-compose.yml as text, because tests have no container engine."""
 
-import os
 import re
-import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +10,7 @@ import yaml
 from gossip.conf import load
 from gossip.core.members.admission_rules import Admission
 from tests.support import system
-from tests.support.node_process import ROOT
+from tests.support.child_process import ROOT, clean_environment, run_command
 from tests.support.postgres import Postgres
 
 SERVICES: dict[str, dict[str, Any]] = yaml.safe_load(
@@ -60,5 +58,5 @@ def test_postgres_health_check_connects_over_tcp(postgres_server: Postgres) -> N
     kind, program, *arguments = SERVICES["postgres"]["healthcheck"]["test"]
     assert (kind, program) == ("CMD", "pg_isready")
     found = system.program(program)
-    environment = os.environ | {"PGPORT": str(postgres_server.port)}
-    subprocess.run([found, *arguments], check=True, env=environment, capture_output=True)
+    environment = clean_environment(PGPORT=str(postgres_server.port))
+    run_command([found, *arguments], env=environment)

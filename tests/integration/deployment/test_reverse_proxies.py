@@ -14,9 +14,8 @@ import pytest
 from gossip.api.responses import failure
 from tests.support.nginx import NAME, Nginx, below_a_path, nginx
 from tests.support.node_client import Answer, Client
-from tests.support.node_process import NodeProcess
+from tests.support.node_process import SERVERS, NodeProcess
 from tests.support.ports import free_port
-from tests.support.serving import SERVERS
 from tests.support.tls_client import TlsClient, dialed_by_tls
 
 pytestmark = pytest.mark.full

@@ -17,7 +17,7 @@ from gossip.api.schema import document
 from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent
 from tests.support.multi_process_node import ScaledNode
 from tests.support.node_client import Client
-from tests.support.node_process import NodeProcess
+from tests.support.node_process import NodeProcess, started
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 
@@ -106,14 +106,11 @@ def test_stream_of_existing_keys_fails_with_503_on_node_that_has_never_synced(
 ) -> None:
     silent = {"GOSSIP_BOOTSTRAP_PEERS": f"ws://127.0.0.1:{free_port()}/ws"}
     node = NodeProcess(free_port(), tmp_path / "node", settings=silent)
-    node.start()
-    try:
+    with started(node):
         eventually(lambda: "event=listening" in node.output.read_text())
         eventually(lambda: node.client.get("/gossip/data").status == 200)
         refusal = node.client.get("/gossip/events?current=true")
         assert (refusal.status, refusal.headers["Gossip-Stale"]) == (503, "provisional")
-    finally:
-        node.kill()
 
 
 def test_stream_ends_without_synced_event_if_worker_dies_while_sending_existing_keys(

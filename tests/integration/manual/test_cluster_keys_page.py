@@ -2,12 +2,12 @@
 
 import pytest
 
-from tests.support.stage import Stage
+from tests.support.manual_shell import CheckoutShell
 from tests.support.system import program
 
 pytestmark = pytest.mark.full
 
 
-def test_cluster_key_commands_print_documented_output(stage: Stage) -> None:
+def test_cluster_key_commands_print_documented_output(manual_shell: CheckoutShell) -> None:
     program("curl")
-    stage.perform_pages("docs/operating/cluster-keys.md")
+    manual_shell.run_pages("docs/operating/cluster-keys.md")

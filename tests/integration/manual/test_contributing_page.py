@@ -2,12 +2,12 @@
 
 import pytest
 
-from tests.support.stage import Stage
+from tests.support.manual_shell import CheckoutShell
 from tests.support.system import program
 
 pytestmark = pytest.mark.full
 
 
-def test_contributing_commands_print_documented_output(stage: Stage) -> None:
+def test_contributing_commands_print_documented_output(manual_shell: CheckoutShell) -> None:
     program("curl")
-    stage.perform_pages("CONTRIBUTING.md")
+    manual_shell.run_pages("CONTRIBUTING.md")

@@ -2,10 +2,6 @@
 
 import json
 import re
-import subprocess
-import sys
-from contextlib import ExitStack
-from pathlib import Path
 from typing import Any
 
 import httpx
@@ -13,9 +9,9 @@ import pytest
 
 from gossip.api.urls import VIEWS
 from gossip.services import ChangeKind
-from tests.support.cli_process import environment
-from tests.support.manual import ROOT, Command, commands, text_of
-from tests.support.stage import Stage
+from tests.support.child_process import BackgroundProcess, clean_environment, run_python
+from tests.support.manual import Command, code_blocks, commands, text_of
+from tests.support.manual_shell import CheckoutShell
 from tests.support.system import program
 from tests.support.waiting import eventually
 
@@ -73,11 +69,10 @@ def documents(text: str) -> list[Any]:
         return [json.loads(line) for line in text.splitlines()]
 
 
-def start_cluster(stage: Stage) -> list[str]:
+def start_cluster(manual_shell: CheckoutShell) -> list[str]:
     """Start the two nodes of the quick start, and return their IDs once they are connected."""
-    for text in ("make run", "PORT=3002 GOSSIP_BOOTSTRAP_PEERS=ws://localhost:3001/ws make run"):
-        stage.perform(Command(text, ""))
-    url = stage.local("http://localhost:3001/gossip/peers")
+    manual_shell.start_two_nodes()
+    url = manual_shell.localize("http://localhost:3001/gossip/peers")
     eventually(lambda: len(httpx.get(url).json()["peers"]) == 2)
     return [member["nodeId"] for member in httpx.get(url).json()["peers"]]
 
@@ -85,13 +80,12 @@ def start_cluster(stage: Stage) -> list[str]:
 class Reader:
     """Runs the examples in order, and leaves streams open as if in other terminals."""
 
-    def __init__(self, stage: Stage, stack: ExitStack) -> None:
-        self._stage = stage
-        self._stack = stack
-        self._streams: list[tuple[Command, Path]] = []
-        self._ids = dict(zip((FIRST_ID, SECOND_ID), start_cluster(stage), strict=True))
+    def __init__(self, manual_shell: CheckoutShell) -> None:
+        self._shell = manual_shell
+        self._streams: list[tuple[Command, BackgroundProcess]] = []
+        self._ids = dict(zip((FIRST_ID, SECOND_ID), start_cluster(manual_shell), strict=True))
 
-    def perform(self, command: Command) -> None:
+    def run(self, command: Command) -> None:
         command = Command(*map(self._localize, command))
         if command.text.startswith("curl -N"):
             self._open_stream(command)
@@ -100,7 +94,7 @@ class Reader:
             # A delete could otherwise hide a change that a stream has yet to report.
             self.check_streams()
         if "-X DELETE" in command.text and "/gossip/peers/" in command.text:
-            self._stage.nodes[1].stop()
+            self._shell.nodes[1].stop()
         if re.search(REPLY_TOPIC, command.text):
             topic = eventually(self._received_reply_topic)
             command = command._replace(text=re.sub(REPLY_TOPIC, topic, command.text))
@@ -115,35 +109,31 @@ class Reader:
             eventually(lambda command=command, output=output: self._check_stream(command, output))
 
     def _localize(self, text: str) -> str:
-        text = self._stage.local(text).replace('"wait": 60', '"wait": 5')
+        text = self._shell.localize(text).replace('"wait": 60', '"wait": 5')
         for shown, actual in self._ids.items():
             text = text.replace(shown, actual)
         return text
 
     def _open_stream(self, command: Command) -> None:
-        output = self._stage.directory / f"stream-{len(self._streams)}"
-        with output.open("w") as file:
-            process = subprocess.Popen(["bash", "-c", f"exec {command.text} -s"], stdout=file)
-        self._stack.enter_context(process)
-        self._stack.callback(process.kill)
+        output = self._shell.start(f"{command.text} -s")
         self._streams.append((command, output))
         started = "event: synced" if "current=true" in command.text else "\n\n"
-        eventually(lambda: started in output.read_text())
+        eventually(lambda: started in output.text)
 
     def _received_reply_topic(self) -> str | None:
-        received = "".join(output.read_text() for _, output in self._streams)
+        received = "".join(output.text for _, output in self._streams)
         found = re.search(rf'"reply":"({REPLY_TOPIC})"', received)
         return found[1] if found else None
 
-    def _check_stream(self, command: Command, output: Path) -> bool:
-        actual = output.read_text()
+    def _check_stream(self, command: Command, output: BackgroundProcess) -> bool:
+        actual = output.text
         assert matches([*events(f"{command.shown}\n"), "…"], events(actual)), f"{command}\n{actual}"
         return True
 
     def _check_response(self, command: Command) -> bool:
-        actual = subprocess.run(
-            ["bash", "-c", command.text], check=True, capture_output=True, text=True, timeout=60
-        ).stdout
+        done = self._shell.execute(command.text)
+        assert done.returncode == 0, done
+        actual = done.stdout
         assert command.shows(actual) or matches(documents(command.shown), documents(actual)), (
             f"{command}\n{actual}"
         )
@@ -151,13 +141,12 @@ class Reader:
 
 
 @pytest.mark.full
-def test_http_examples_return_documented_responses(stage: Stage) -> None:
+def test_http_examples_return_documented_responses(manual_shell: CheckoutShell) -> None:
     program("curl")
-    with ExitStack() as stack:
-        reader = Reader(stage, stack)
-        for command in commands(PAGE):
-            reader.perform(command)
-        reader.check_streams()
+    reader = Reader(manual_shell)
+    for command in commands(PAGE):
+        reader.run(command)
+    reader.check_streams()
 
 
 @pytest.mark.parametrize("route", sorted(VIEWS.keys() - {"api/docs"}))
@@ -178,16 +167,12 @@ def test_member_event_table_lists_every_member_event() -> None:
 
 
 @pytest.mark.full
-def test_code_examples_on_guarantees_page_run_and_store_expected_value(stage: Stage) -> None:
-    start_cluster(stage)
-    page = text_of("docs/reference/guarantees.md")
-    code = "".join(re.findall(r"^```python\n(.*?)^```$", page, re.MULTILINE | re.DOTALL))
-    port = stage.local("3001")
-    subprocess.run(
-        [sys.executable, "manage.py", "shell", "-c", code],
-        check=True,
-        cwd=ROOT,
-        env=environment(PORT=port, GOSSIP_DATA_DIR=str(stage.directory / port)),
-        timeout=60,
-    )
-    assert httpx.get(f"http://localhost:{port}/gossip/data/config/rate-limit").json()["data"] == 200
+def test_code_examples_on_guarantees_page_run_and_store_expected_value(
+    manual_shell: CheckoutShell,
+) -> None:
+    start_cluster(manual_shell)
+    code = "".join(code_blocks(text_of("docs/reference/guarantees.md"), "python"))
+    node = manual_shell.nodes[0]
+    env = clean_environment(PORT=str(node.port), GOSSIP_DATA_DIR=str(node.data_dir))
+    run_python("manage.py", "shell", "-c", code, env=env)
+    assert node.client.read("config/rate-limit").json["data"] == 200

@@ -1,17 +1,12 @@
 """Runs the examples in docs/reference/limits.md against a real node."""
 
-from contextlib import ExitStack
-from pathlib import Path
-
 import pytest
 
 from tests.support.manual import Command
-from tests.support.stage import Stage
+from tests.support.manual_shell import CheckoutShell
 
 
 @pytest.mark.full
-def test_limits_examples_print_documented_output(tmp_path: Path) -> None:
-    with ExitStack() as stack:
-        stage = Stage(tmp_path, stack)
-        stage.perform(Command("make run", ""))
-        stage.perform_pages("docs/reference/limits.md")
+def test_limits_examples_print_documented_output(manual_shell: CheckoutShell) -> None:
+    manual_shell.run_example(Command("make run"))
+    manual_shell.run_pages("docs/reference/limits.md")

@@ -2,15 +2,13 @@
 
 import pytest
 
-from tests.support.manual import Command
-from tests.support.stage import Stage
+from tests.support.manual_shell import CheckoutShell
 from tests.support.system import program
 
 pytestmark = pytest.mark.full
 
 
-def test_probe_and_metrics_examples_match_two_node_cluster(stage: Stage) -> None:
+def test_probe_and_metrics_examples_match_two_node_cluster(manual_shell: CheckoutShell) -> None:
     program("curl")
-    stage.perform(Command("make run", ""))
-    stage.perform(Command("PORT=3002 GOSSIP_BOOTSTRAP_PEERS=ws://localhost:3001/ws make run", ""))
-    stage.perform_pages("docs/operating/monitor.md")
+    manual_shell.start_two_nodes()
+    manual_shell.run_pages("docs/operating/monitor.md")

@@ -1,15 +1,14 @@
 """Runs the examples in `docs/clients/nodejs.md` with real npm packages and real nodes."""
 
-import os
 import re
-import subprocess
 from pathlib import Path
 
 import pytest
 
 from gossipnode.client import Client
+from tests.support.child_process import BackgroundProcess, clean_environment, run_command
 from tests.support.cluster import Cluster
-from tests.support.manual import ROOT
+from tests.support.manual import code_blocks, text_of
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.system import program
@@ -17,7 +16,7 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
-PAGE = (ROOT / "docs" / "clients" / "nodejs.md").read_text()
+PAGE = text_of("docs/clients/nodejs.md")
 TOKEN = "a-token-that-nobody-guesses"
 MISTAKES = """
 // @ts-expect-error: a delete has no value
@@ -36,22 +35,13 @@ If the types were `any`, the expected errors wouldn't occur, and compilation wou
 
 
 def code(language: str, url: str = "http://localhost:3001") -> str:
-    [block] = re.findall(rf"^```{language}\n(.*?)^```$", PAGE, re.MULTILINE | re.DOTALL)
-    return str(block).replace("http://localhost:3001", url)
+    [block] = code_blocks(PAGE, language)
+    return block.replace("http://localhost:3001", url)
 
 
 def run(directory: Path, name: str, *arguments: str) -> str:
-    ended = subprocess.run(
-        [program(name), *arguments],
-        cwd=directory,
-        env=os.environ | {"npm_config_cache": str(directory / "cache")},
-        capture_output=True,
-        text=True,
-        timeout=300,
-        check=False,
-    )
-    assert ended.returncode == 0, ended.stdout + ended.stderr
-    return ended.stdout
+    env = clean_environment(npm_config_cache=str(directory / "cache"))
+    return run_command([program(name), *arguments], cwd=directory, env=env, timeout=300).stdout
 
 
 def install(directory: Path, first: str) -> None:
@@ -89,8 +79,7 @@ def test_example_service_tracks_prices_and_answers_queries_after_node_restart(
             asker.set("prices/tea", 3)
             asker.set("prices/milk", 1)
             command = [program("node"), "service.mjs"]
-            service = subprocess.Popen(command, cwd=tmp_path, env=os.environ | variables)
-            try:
+            with BackgroundProcess(command, cwd=tmp_path, env=clean_environment(**variables)):
                 eventually(lambda: serves(tea=3, milk=1))
                 asker.set("prices/tea", 4)
                 eventually(lambda: serves(tea=4))
@@ -99,9 +88,6 @@ def test_example_service_tracks_prices_and_answers_queries_after_node_restart(
                 asker.set("prices/coffee", 5)
                 cluster.revive()
                 eventually(lambda: serves(tea=4, milk=None, coffee=5), within=60)
-            finally:
-                service.kill()
-                service.wait()
 
 
 def test_generated_typescript_client_compiles_without_casts_and_runs(tmp_path: Path) -> None:

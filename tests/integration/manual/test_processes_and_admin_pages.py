@@ -8,34 +8,38 @@ import pytest
 
 from tests.support.admin_browser import Browser
 from tests.support.manual import Command, text_of
+from tests.support.manual_shell import CheckoutShell
 from tests.support.multi_process_node import ScaledNode
-from tests.support.stage import Stage
 from tests.support.system import program
 
 pytestmark = pytest.mark.full
 
 
-def test_documented_daphne_and_worker_setup_serves_writes_and_admin(stage: Stage) -> None:
+def test_documented_daphne_and_worker_setup_serves_writes_and_admin(
+    manual_shell: CheckoutShell,
+) -> None:
     program("curl")
-    stage.perform(Command("make run", ""))
-    stage.perform_pages("docs/operating/processes.md", "docs/operating/admin.md")
+    manual_shell.run_example(Command("make run"))
+    manual_shell.run_pages("docs/operating/processes.md", "docs/operating/admin.md")
     gossipnode = ".venv/bin/python -m gossipnode"
-    stage.perform(Command(f"{gossipnode} set flags/dark on --url http://localhost:3004", ""))
-    stage.perform(Command(f"{gossipnode} wait flags/dark --timeout 10", "on"))
+    manual_shell.run_example(Command(f"{gossipnode} set flags/dark on --url http://localhost:3004"))
+    manual_shell.run_example(Command(f"{gossipnode} wait flags/dark --timeout 10", "on"))
 
-    with closing(Browser(stage.nodes[0])) as browser:
+    with closing(Browser(manual_shell.nodes[0])) as browser:
         browser.log_in()
         assert "flags/dark" in browser.get("/admin/gossip/entryrow/")
 
 
-def test_worker_info_example_shows_active_worker_of_node_with_redis(stage: Stage) -> None:
+def test_worker_info_example_shows_active_worker_of_node_with_redis(
+    manual_shell: CheckoutShell,
+) -> None:
     program("curl")
     # Only a node with Redis has this metric, and the page's console blocks start no such node.
     example = re.search(
         r"```shell\n(curl .*gossip_worker_info.*)\n```\n\n```text\n(.*)\n```",
         text_of("docs/operating/processes.md"),
     )
-    with ScaledNode(stage.directory / "scaled", web=1, workers=2) as scaled:
+    with ScaledNode(manual_shell.directory / "scaled", web=1, workers=2) as scaled:
         command = example[1].replace("3001", str(scaled.web[0].port))
         process = f"{socket.gethostname()}:{scaled.active.pid}"
-        stage.perform(Command(command, re.sub(r"…:\d+", process, example[2])))
+        manual_shell.run_example(Command(command, re.sub(r"…:\d+", process, example[2])))

@@ -1,7 +1,6 @@
 """Follows the README and docs/django/install.md in a project that `startproject` has made."""
 
 import re
-import subprocess
 import sys
 from contextlib import closing
 from pathlib import Path
@@ -9,10 +8,12 @@ from pathlib import Path
 import pytest
 
 from tests.support.admin_browser import NAME, PASSWORD, Browser
-from tests.support.manual import text_of
-from tests.support.node_process import ROOT, NodeProcess, clean_environment
+from tests.support.child_process import BackgroundProcess, checkout_environment, run_python
+from tests.support.manual import code_blocks, named_python_files, text_of
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.serving import listens, running
+from tests.support.raw_sockets import listens
+from tests.support.temporary_projects import append_to_files
 from tests.support.waiting import eventually
 
 GUIDE = "docs/django/install.md"
@@ -30,29 +31,20 @@ class NewProject:
         self.directory, self.port, self.text = directory, free_port(), text_of(page)
         # The default data directory depends on the port. Set `PORT` so that the shell uses the same
         # directory as `runserver`. Readers don't need to, because both default to 8000.
-        self.variables = {"PYTHONPATH": str(ROOT), "PORT": str(self.port)}
-        self.variables["DJANGO_SETTINGS_MODULE"] = "shop.settings"
-        start = [sys.executable, "-m", "django", "startproject", "shop", directory]
-        subprocess.run(start, env=clean_environment(), check=True)
-        for name, block in re.findall(r"```python\n# (\w+\.py)\n(.*?)```", self.text, re.DOTALL):
-            with (directory / "shop" / name).open("a") as file:
-                file.write(block)
-
-    def manage(self, *words: str, typed: str = "") -> subprocess.CompletedProcess[str]:
-        return subprocess.run(
-            [sys.executable, "manage.py", *words],
-            cwd=self.directory,
-            env=clean_environment() | self.variables | {"DJANGO_SUPERUSER_PASSWORD": PASSWORD},
-            input=typed,
-            capture_output=True,
-            text=True,
-            timeout=120,
-            check=True,
+        self.environment = checkout_environment(
+            PORT=str(self.port), DJANGO_SETTINGS_MODULE="shop.settings"
         )
+        run_python("-m", "django", "startproject", "shop", directory)
+        for name, block in named_python_files(self.text):
+            append_to_files(directory / "shop", {name: block})
+
+    def manage(self, *words: str, typed: str = "") -> str:
+        env = self.environment | {"DJANGO_SUPERUSER_PASSWORD": PASSWORD}
+        return run_python("manage.py", *words, cwd=self.directory, env=env, input=typed).stdout
 
     def type_into_the_shell(self) -> None:
-        [session] = re.findall(r"```pycon\n(.*?)```", self.text, re.DOTALL)
-        printed = self.manage("shell", "-c", DOCTEST, typed=session).stdout
+        [session] = code_blocks(self.text, "pycon")
+        printed = self.manage("shell", "-c", DOCTEST, typed=session)
         assert "failed=0, attempted=3" in printed, printed
 
 
@@ -70,7 +62,7 @@ def test_feature_flag_from_install_guide_controls_home_page_and_is_editable_in_a
     project.manage("createsuperuser", "--noinput", "--username", NAME, "--email", "a@example.org")
     server = [sys.executable, "manage.py", "runserver", "--noreload", str(project.port)]
     with (
-        running(server, project.variables, tmp_path),
+        BackgroundProcess(server, env=project.environment, cwd=tmp_path),
         closing(Browser(NodeProcess(project.port, tmp_path / "unused"))) as browser,
     ):
         eventually(lambda: listens(project.port), within=60)

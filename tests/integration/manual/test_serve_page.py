@@ -3,7 +3,6 @@
 import re
 import shlex
 import shutil
-import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -11,16 +10,16 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.guide import python_files
-from tests.support.manual import Command, commands, text_of
+from tests.support.child_process import BackgroundProcess
+from tests.support.manual import Command, code_blocks, commands, python_files, text_of
+from tests.support.manual_shell import ManualShell
 from tests.support.node_client import Client
-from tests.support.node_process import ROOT, clean_environment
 from tests.support.ports import free_ports
-from tests.support.serving import Process, listens, running
+from tests.support.raw_sockets import listens
 from tests.support.waiting import eventually
 
 PAGE = "docs/django/serve.md"
-(UNIT,) = re.findall(r"^```ini\n(.*?)^```$", text_of(PAGE), re.MULTILINE | re.DOTALL)
+(UNIT,) = code_blocks(text_of(PAGE), "ini")
 SERVICE = dict(re.findall(r"^(\w+)=(.*)$", UNIT, re.MULTILINE))
 ENVIRONMENT = " ".join(re.findall(r"^Environment=(.*)$", UNIT, re.MULTILINE))
 (SETTINGS,) = re.findall(r"`(DJANGO_SETTINGS_MODULE=.*?)` for gunicorn", text_of(PAGE))
@@ -32,23 +31,25 @@ GOSSIPNODE = shlex.join([sys.executable, "-c", "from gossipnode.cli.main import 
 class Machine:
     """A simulated machine with a new Django project, set up as docs/django/serve.md describes."""
 
-    node: Process
-    gunicorn: Process
+    node: BackgroundProcess
+    gunicorn: BackgroundProcess
 
     def __init__(self, root: Path, address: str, ports: dict[str, int], stack: ExitStack) -> None:
-        self._root, self._address, self._ports, self._stack = root, address, ports, stack
+        self._root, self._address, self._ports = root, address, ports
         self.directory = Path(self.local(SERVICE["WorkingDirectory"]))
         self.state = Path(self.local(f"/var/lib/{SERVICE['StateDirectory']}"))
         self.api = Client(ports[address])
         self.directory.mkdir(parents=True)
-        self.run(Command(".venv/bin/python -m django startproject shop .", ""))
+        url = f"http://127.0.0.1:{ports[address]}"
+        self.shell = stack.enter_context(ManualShell(self.directory, GOSSIP_URL=url))
+        self.run(Command(".venv/bin/python -m django startproject shop ."))
         shop = self.directory / "shop"
         with (shop / "settings.py").open("a") as settings:
             settings.write(*python_files("docs/django/install.md", "settings.py"))
             settings.flush()
             # Write a value in development mode first, to simulate a deployment that includes the
             # development data directory.
-            assert self.run(Command(f'.venv/bin/python manage.py shell -c "{ON_THE_LAPTOP}"', ""))
+            self.run(Command(f'.venv/bin/python manage.py shell -c "{ON_THE_LAPTOP}"'))
             settings.write("DEBUG, ALLOWED_HOSTS = False, ['*']\n")
         (shop / "production.py").write_text(self.local(*python_files(PAGE, "production.py")))
         (shop / "views.py").write_text(*python_files(PAGE, "views.py"))
@@ -62,43 +63,27 @@ class Machine:
         text = re.sub(r"\S*\.venv/bin/python", lambda _: shlex.quote(sys.executable), text)
         return re.sub(r"/srv/|/var/lib/", lambda found: f"{self._root}{found[0]}", text)
 
-    def run(self, command: Command) -> bool:
-        """Run a command; return whether it succeeds with the output that the page shows."""
-        url = f"http://127.0.0.1:{self._ports[self._address]}"
-        ended = subprocess.run(
-            ["sh", "-c", self.local(command.text)],
-            cwd=self.directory,
-            env=clean_environment() | {"PYTHONPATH": str(ROOT), "GOSSIP_URL": url},
-            stdout=subprocess.PIPE,
-            text=True,
-            check=False,
-        )
-        return ended.returncode == 0 and (not command.shown or command.shows(ended.stdout))
+    def run(self, command: Command, within: float = 0) -> None:
+        """Run a command, and check its output if the page shows any."""
+        self.shell.run(Command(self.local(command.text), command.shown or "…"), within=within)
 
     def start_node(self) -> None:
         """Start the node as systemd would, using the unit file from the manual."""
         self.state.mkdir(int(SERVICE["StateDirectoryMode"], 8), parents=True, exist_ok=True)
         variables = self.local(ENVIRONMENT.replace("10.0.0.1", self._address))
-        self.node = self._start(f"{variables} {self.local(SERVICE['ExecStart'])}")
+        self.node = self.shell.start(f"{variables} {self.local(SERVICE['ExecStart'])}")
         eventually(lambda: listens(self._ports[self._address]), within=60)
 
     def start_gunicorn(self, port: int, variables: str = SETTINGS) -> None:
-        self.gunicorn = self._start(
+        self.gunicorn = self.shell.start(
             self.local(f"{variables} .venv/bin/python -m gunicorn -b 127.0.0.1:{port} shop.wsgi")
         )
-        # Stop gunicorn gracefully, because killing its master process would leave the workers
-        # running.
-        self._stack.callback(self.gunicorn.stop)
         self.gunicorn.wait_for("Booting worker")
         self._site = Client(port)
 
     def page(self) -> str | int:
         answer = self._site.get("/")
         return answer.body.decode() if answer.status == 200 else answer.status
-
-    def _start(self, typed: str) -> Process:
-        command = ["env", "-u", "DJANGO_SETTINGS_MODULE", *shlex.split(typed)]
-        return self._stack.enter_context(running(command, cwd=self.directory))
 
 
 @pytest.fixture
@@ -114,7 +99,7 @@ def test_two_machine_guide_replicates_flag_and_serves_it_while_nodes_are_down(
 ) -> None:
     first, second = machines
     make_key, copy_key, start, check, switch = commands(PAGE)
-    assert first.run(Command(f"export {SETTINGS}; {make_key.text}", make_key.shown))
+    first.run(Command(f"(export {SETTINGS}; {make_key.text})", make_key.shown))
     *_, file, target = copy_key.text.split()
     shutil.copy(first.directory / file, second.local(target.removeprefix("10.0.0.2:")))
     assert f"/{start.text.split()[-1]}.service\n" in UNIT
@@ -122,11 +107,12 @@ def test_two_machine_guide_replicates_flag_and_serves_it_while_nodes_are_down(
     for machine, port in zip(machines, free_ports(2), strict=True):
         machine.start_node()
         machine.start_gunicorn(port)
-    eventually(lambda: first.run(check) and second.run(check), within=60)
+    for machine in machines:
+        machine.run(check, within=60)
     assert first.page() == second.page() == "Welcome"
-    assert first.run(Command(switch.text.replace("true", "false"), ""))
+    first.run(Command(switch.text.replace("true", "false")))
     assert first.page() == "Welcome"
-    assert first.run(switch)
+    first.run(switch)
     assert first.page() == "Sale!"
     eventually(lambda: second.page() == "Sale!")
 
@@ -149,9 +135,9 @@ def test_two_machine_guide_replicates_flag_and_serves_it_while_nodes_are_down(
 def test_single_machine_guide_needs_only_data_directory_and_worker(machines: list[Machine]) -> None:
     machine = machines[0]
     [(variable, worker)] = re.findall(r"^export (\S+)\n(.*) &$", text_of(PAGE), re.MULTILINE)
-    machine._start(machine.local(f"{variable} .venv/bin/{worker}"))
+    machine.shell.start(machine.local(f"{variable} .venv/bin/{worker}"))
     machine.start_gunicorn(free_ports(1)[0], variable)
     eventually(lambda: machine.page() == "Welcome")
-    write = Command(f'{variable} .venv/bin/python manage.py shell -c "{ON_THE_LAPTOP}"', "")
-    assert machine.run(write)
+    write = Command(f'{variable} .venv/bin/python manage.py shell -c "{ON_THE_LAPTOP}"')
+    machine.run(write)
     assert machine.page() == "Sale!"

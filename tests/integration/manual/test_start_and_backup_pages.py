@@ -3,17 +3,19 @@
 import pytest
 
 from tests.support.manual import commands
-from tests.support.stage import ELSEWHERE, Stage
+from tests.support.manual_shell import ELSEWHERE, CheckoutShell
 from tests.support.system import program
 
 pytestmark = pytest.mark.full
 
 
-def test_start_and_backup_commands_print_documented_output(stage: Stage) -> None:
+def test_start_and_backup_commands_print_documented_output(manual_shell: CheckoutShell) -> None:
     program("curl")
-    stage.perform_pages("docs/operating/start.md")
+    manual_shell.run_pages("docs/operating/start.md")
     for command in commands("docs/operating/backup.md"):
         if ELSEWHERE.search(command.text):
             continue
         # The page shows the summaries of backup, import and export, which go to standard error.
-        stage.perform(command._replace(text=f"{command.text} 2>&1") if command.shown else command)
+        manual_shell.run_example(
+            command._replace(text=f"{command.text} 2>&1") if command.shown else command
+        )

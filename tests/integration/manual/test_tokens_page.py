@@ -6,8 +6,8 @@ from secrets import token_hex
 
 import pytest
 
-from tests.support.manual import commands, text_of
-from tests.support.stage import Stage
+from tests.support.manual import code_blocks, commands, text_of
+from tests.support.manual_shell import CheckoutShell
 from tests.support.system import program
 
 pytestmark = pytest.mark.full
@@ -15,15 +15,15 @@ pytestmark = pytest.mark.full
 PAGE = "docs/operating/tokens.md"
 
 
-def test_token_commands_print_documented_output(stage: Stage) -> None:
+def test_token_commands_print_documented_output(manual_shell: CheckoutShell) -> None:
     program("curl")
     program("openssl")
     api_token, shop_token = token_hex(24), token_hex(32)
-    [scope] = re.findall(r"^```toml\n(.*?)^```$", text_of(PAGE), re.MULTILINE | re.DOTALL)
+    [scope] = code_blocks(text_of(PAGE), "toml")
     digest = sha256(shop_token.encode()).hexdigest()
-    (stage.directory / "tokens.toml").write_text(re.sub(r"\w+…", digest, scope))
+    (manual_shell.directory / "tokens.toml").write_text(re.sub(r"\w+…", digest, scope))
 
-    # Each command runs in its own shell, so insert the tokens that the reader has in variables.
+    # Insert the tokens that the reader has in files and variables.
     replacements = {
         "$(cat ~/api.token)": api_token,
         "$GOSSIP_TOKEN": api_token,
@@ -34,4 +34,4 @@ def test_token_commands_print_documented_output(stage: Stage) -> None:
         text = command.text
         for old, new in replacements.items():
             text = text.replace(old, new)
-        stage.perform(command._replace(text=text))
+        manual_shell.run_example(command._replace(text=text))

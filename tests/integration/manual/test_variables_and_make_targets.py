@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 
 from gossip.conf.variables import VARIABLES
-from tests.support.manual import PAGES, ROOT, name_of
+from tests.support.child_process import ROOT
+from tests.support.manual import PAGES, name_of
 
 OF_THE_COMMAND = {
     *("GOSSIP_URL", "GOSSIP_TOKEN"),

@@ -1,12 +1,12 @@
 """Tests the Prometheus alert rules with `promtool`, which evaluates them in simulated time."""
 
 import json
-import subprocess
 from pathlib import Path
 
 import pytest
 
 from tests.support import system
+from tests.support.child_process import run_command
 from tests.support.prometheus import RULES
 
 pytestmark = pytest.mark.full
@@ -65,7 +65,4 @@ def test_each_metrics_scenario_fires_exactly_the_expected_prometheus_alerts(
     # `promtool` expects YAML, and JSON is valid YAML.
     file = tmp_path / "test.yml"
     file.write_text(json.dumps({"rule_files": [str(RULES)], "tests": [test]}))
-    done = subprocess.run(
-        [program, "test", "rules", file], check=False, capture_output=True, text=True
-    )
-    assert done.returncode == 0, done.stdout + done.stderr
+    run_command([program, "test", "rules", file])

@@ -1,12 +1,11 @@
 """A real Prometheus, configured as in the manual, discovers all nodes from one node's address."""
 
-import re
 from pathlib import Path
 
 import pytest
 
 from tests.support.cluster import Cluster
-from tests.support.node_process import ROOT
+from tests.support.manual import code_blocks, text_of
 from tests.support.prometheus import configured
 from tests.support.waiting import eventually
 
@@ -14,8 +13,8 @@ pytestmark = pytest.mark.full
 
 
 def as_in_the_manual(port: int) -> str:
-    manual = (ROOT / "docs" / "operating" / "monitor.md").read_text()
-    [block] = re.findall(r"```yaml\n([^`]*http_sd_configs[^`]*)```", manual)
+    blocks = code_blocks(text_of("docs/operating/monitor.md"), "yaml")
+    [block] = [each for each in blocks if "http_sd_configs" in each]
     block = block.replace("node1.example:3001", f"localhost:{port}").replace("30s", "1s")
     return f"global: {{scrape_interval: 1s}}\n{block}"
 

@@ -2,14 +2,14 @@
 
 import shutil
 import socket
-import subprocess
 import sys
 from contextlib import ExitStack
 
 import pytest
 
+from tests.support.child_process import running_process
 from tests.support.multi_process_node import Worker
-from tests.support.node_process import ROOT, Launch, NodeProcess
+from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 
@@ -127,13 +127,11 @@ def test_daphne_processes_sharing_inherited_socket_form_one_node(tmp_path):
     with ExitStack() as held:
         listener = held.enter_context(socket.create_server(("127.0.0.1", node.port)))
         listener.setblocking(False)
-        log = held.enter_context(node.open_output())
         for event in "event=listening", "event=forwarding":
-            daphne = subprocess.Popen(
-                command, cwd=ROOT, env=node.environment(), stdin=listener, stdout=log, stderr=log
+            daphne = running_process(
+                command, env=node.environment(), stdin=listener, log=node.output
             )
             daphnes.append(held.enter_context(daphne))
-            held.callback(daphne.kill)
             assert event in logged(node, event, "is in use")
         node.client.set("colour", "blue")
         daphnes[0].terminate()

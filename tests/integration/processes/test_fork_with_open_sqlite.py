@@ -1,12 +1,13 @@
 """Tests site processes that fork or exit while they are using the node's SQLite file."""
 
 import json
-import subprocess
 import sys
 from contextlib import contextmanager
+from subprocess import PIPE
 
 import pytest
 
+from tests.support.child_process import running_process
 from tests.support.closed_port import CLOSED
 from tests.support.marks import mostly_full
 from tests.support.temporary_projects import Project
@@ -97,10 +98,9 @@ def orphan(site, before):
     Yields a function that makes the child read the key `k`, and returns the value or the error.
     """
     command = [sys.executable, "-c", PRELUDE + CHILD.format(before)]
-    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-    with subprocess.Popen(command, env=site.environment(), **pipes) as parent:
+    with running_process(command, env=site.environment(), stdin=PIPE, stdout=PIPE) as parent:
         assert parent.wait(60) == 0
-        yield lambda: json.loads(parent.communicate(b"\n", 60)[0])
+        yield lambda: json.loads(parent.communicate("\n", 60)[0])
 
 
 @pytest.mark.full

@@ -19,7 +19,7 @@ from tests.support.multi_process_node import ScaledNode
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.python_process import Shell, shell
-from tests.support.serving import listens
+from tests.support.raw_sockets import listens
 from tests.support.waiting import eventually
 
 

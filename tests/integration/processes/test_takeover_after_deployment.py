@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.node_process import Launch
+from tests.support.node_process import Launch, started
 from tests.support.shop_project import SEPARATE, Shop
 from tests.support.waiting import eventually
 
@@ -27,8 +27,7 @@ def test_daphne_takes_over_when_new_migration_needs_new_code(tmp_path, settings,
     web = Shop(tmp_path, settings, launch=Launch.DAPHNE)
     worker = Shop(tmp_path / "worker", settings, options=["--no-web"], **web.environment())
     web.manage("migrate")
-    worker.start()
-    try:
+    with started(worker):
         eventually(lambda: "event=node " in worker.log(), within=60)
         with web:
             web.client.set("before", 1)
@@ -48,5 +47,3 @@ def test_daphne_takes_over_when_new_migration_needs_new_code(tmp_path, settings,
                 assert "migrations_unapplied" not in web.log()
             else:
                 eventually(lambda: "pending migrations: shop.0002_step" in web.log())
-    finally:
-        worker.kill()

@@ -14,9 +14,8 @@ from tests.support.earlier_releases import RELEASE_0_2, RELEASE_0_3, checkout, r
 from tests.support.marks import mostly_full
 from tests.support.multi_process_node import ScaledNode
 from tests.support.node_client import Client
-from tests.support.node_process import Launch, NodeProcess
+from tests.support.node_process import SERVERS, Launch, NodeProcess
 from tests.support.ports import free_port
-from tests.support.serving import SERVERS
 from tests.support.waiting import eventually
 
 KEY, NEW_KEY = (write_key(new_key()) for _ in range(2))

@@ -20,9 +20,8 @@ from tests.integration.security.test_cluster_key_admission import NOT_ADMITTED, 
 from tests.support.frames import exchange
 from tests.support.marks import mostly_full
 from tests.support.node_client import TIMEOUT
-from tests.support.node_process import Launch, NodeProcess
+from tests.support.node_process import SERVERS, Launch, NodeProcess
 from tests.support.ports import free_port
-from tests.support.serving import SERVERS
 from tests.support.waiting import eventually
 
 KEY, OTHER_KEY = (write_key(new_key()) for _ in range(2))

@@ -14,8 +14,7 @@ import pytest
 from tests.support.closed_port import CLOSED
 from tests.support.cluster import Cluster
 from tests.support.node_client import dialed, frame
-from tests.support.node_process import NodeProcess
-from tests.support.serving import SERVERS
+from tests.support.node_process import SERVERS, NodeProcess
 from tests.support.waiting import eventually
 
 MEMORY = 20_000_000

@@ -1,7 +1,5 @@
 """`manage.py gossip key` and `identity` print lines for the cluster keys and members files."""
 
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -9,7 +7,8 @@ import pytest
 from gossip.conf import load
 from gossip.conf.admission_files import AdmissionFiles
 from tests.integration.commands.test_export_and_import import gossip
-from tests.support.node_process import ROOT, NodeProcess
+from tests.support.child_process import run_python
+from tests.support.node_process import NodeProcess, started
 from tests.support.ports import free_port
 
 
@@ -22,16 +21,7 @@ def unborn(tmp_path: Path) -> NodeProcess:
 def append(node: NodeProcess, verb: str, file: Path) -> str:
     """Append the command's output to a file, as `>>` does; return its standard error."""
     with file.open("a") as output:
-        done = subprocess.run(
-            [sys.executable, "manage.py", "gossip", verb],
-            check=True,
-            cwd=ROOT,
-            env=node.environment(),
-            stdout=output,
-            stderr=subprocess.PIPE,
-            text=True,
-            timeout=60,
-        )
+        done = run_python("manage.py", "gossip", verb, env=node.environment(), stdout=output)
     return done.stderr
 
 
@@ -60,15 +50,12 @@ def test_identity_command_creates_identity_before_first_start(
         f"node key: {node_key}",
         "line for GOSSIP_MEMBERS_FILE:",
     ]
-    unborn.start()
-    try:
+    with started(unborn):
         unborn.wait_ready()
         [me] = unborn.client.get("/gossip/peers").json["peers"]
         assert (me["nodeId"], me["publicKey"]) == (node_id, f"0x{node_key}")
         # The command also works while the node runs.
         assert gossip(unborn, "identity")[1].decode() == file.read_text()
-    finally:
-        unborn.kill()
 
 
 def test_identity_command_rejects_node_id_invalid_in_members_file(

@@ -3,7 +3,6 @@
 import re
 import shlex
 import ssl
-import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack
 from http.client import HTTPSConnection
@@ -14,8 +13,10 @@ import httpx
 import pytest
 
 from tests.support.certificate import certified
+from tests.support.child_process import ROOT, run_command
+from tests.support.manual import code_blocks
 from tests.support.nginx import Nginx, nginx
-from tests.support.node_process import ROOT, NodeProcess
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 
@@ -23,10 +24,6 @@ pytestmark = pytest.mark.full
 
 MANUAL = (ROOT / "docs" / "operating" / "tls.md").read_text()
 RECIPE = MANUAL.split("\n## Admit peers by certificate\n")[1].split("\n## ")[0]
-
-
-def blocks(language: str) -> list[str]:
-    return re.findall(rf"^```{language}\n(.*?)^```$", RECIPE, re.MULTILINE | re.DOTALL)
 
 
 class Site(NamedTuple):
@@ -49,13 +46,13 @@ class Site(NamedTuple):
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     files = tmp_path_factory.mktemp("certificates")
-    [script] = blocks("shell")
+    [script] = code_blocks(RECIPE, "shell")
     script = script.replace("docs/deployment/", shlex.quote(f"{ROOT}/docs/deployment/"))
-    subprocess.run(["sh", "-ec", script], check=True, cwd=files, capture_output=True)
+    run_command(["sh", "-ec", script], cwd=files)
     of_the_site = certified("localhost", files)
 
     def followed(text: str) -> str:
-        for_server, for_location = blocks("nginx")
+        for_server, for_location = code_blocks(RECIPE, "nginx")
         text = re.sub(r"(ssl_certificate\w*) .*;", rf"\1 {of_the_site};", text)
         text = text.replace("    ssl_protocols", f"{for_server}    ssl_protocols")
         text = text.replace("location = /ws {\n", f"location = /ws {{\n{for_location}")

@@ -24,7 +24,7 @@ from gossipnode.client import Client as Program
 from tests.integration.security.test_cluster_key_admission import NOT_ADMITTED
 from tests.integration.security.test_encryption import encryption
 from tests.integration.security.test_handshake_attacks import rest
-from tests.support.manual import ROOT
+from tests.support.manual import code_blocks, text_of
 from tests.support.network_namespace import (
     Machine,
     add_switch,
@@ -56,10 +56,8 @@ def url(address: str) -> str:
 
 def variables(keys: Path, own: str, first: str) -> dict[str, str]:
     """Return the manual's production settings, with this test's addresses and cluster key file."""
-    block = re.search(
-        r"```ini\n(.*?)```", (ROOT / "docs/operating/start.md").read_text(), re.DOTALL
-    )
-    shown = dict(line.split("=") for line in block[1].splitlines())
+    block = code_blocks(text_of("docs/operating/start.md"), "ini")[0]
+    shown = dict(line.split("=") for line in block.splitlines())
     ours = {
         "GOSSIP_NODE_NAME": f"node{own.rpartition('.')[2]}",
         "GOSSIP_PUBLIC_URL": url(own),

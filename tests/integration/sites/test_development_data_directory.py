@@ -6,7 +6,6 @@ A directory that was created in development contains a marker file called `devel
 import re
 import shutil
 import socket
-import subprocess
 import sys
 from contextlib import ExitStack
 from pathlib import Path
@@ -15,11 +14,12 @@ import pytest
 
 from tests.host.test_lookup import ADMIN
 from tests.integration.storage.test_copied_data_directory import SITE
+from tests.support.child_process import BackgroundProcess, run_command
 from tests.support.closed_port import CLOSED
 from tests.support.marks import mostly_full
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.serving import listens, running
+from tests.support.raw_sockets import listens
 from tests.support.system import program
 from tests.support.temporary_projects import Project
 from tests.support.waiting import eventually
@@ -49,7 +49,7 @@ class Site(Project):
 
     def serve(self, line):
         command = [sys.executable, "-m", *line.format(port=self.port).split()]
-        return running(command, self.environment(), self.directory)
+        return BackgroundProcess(command, env=self.environment(), cwd=self.directory)
 
 
 @pytest.fixture
@@ -197,8 +197,8 @@ def test_deleting_development_marker_file_allows_data_to_be_used_in_production(s
 def test_git_ignores_data_directory(site):
     site.evaluate(WRITE)
     git = [program("git"), "-C", site.directory]
-    subprocess.run([*git, "init", "-q"], check=True)
-    assert subprocess.check_output([*git, "ls-files", "-o", "--exclude-standard", "data"]) == b""
+    run_command([*git, "init", "-q"])
+    assert run_command([*git, "ls-files", "-o", "--exclude-standard", "data"]).stdout == ""
 
 
 def test_advice_in_error_messages_is_enough_to_complete_first_deployment(site):

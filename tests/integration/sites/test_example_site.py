@@ -11,11 +11,12 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.support.admin_browser import NAME, PASSWORD, Browser
+from tests.support.child_process import ROOT, checkout_environment, run_python
 from tests.support.chromium import Visit, chromium
 from tests.support.example_site import Instance, Server, copy
-from tests.support.fork_server import run
+from tests.support.manual import code_blocks, text_of
 from tests.support.marks import mostly_full
-from tests.support.node_process import ROOT, NodeProcess, clean_environment
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port, free_ports
 from tests.support.syncing_node import catching_up
 from tests.support.waiting import eventually
@@ -23,15 +24,9 @@ from tests.support.waiting import eventually
 
 def manage(site: Path, *arguments: str, **environ: str) -> str:
     """Run a command of the project, assert that it succeeds and return its output."""
-    done = run(
-        [sys.executable, "manage.py", *arguments],
-        cwd=site,
-        env=clean_environment() | {"PYTHONPATH": str(ROOT)} | environ,
-        within=120,
-    )
-    printed = (done.stdout + done.stderr).decode()
-    assert done.returncode == 0, printed
-    return printed
+    env = checkout_environment(**environ)
+    done = run_python("manage.py", *arguments, cwd=site, env=env, warm=True)
+    return done.stdout + done.stderr
 
 
 @pytest.fixture(scope="module")
@@ -215,8 +210,7 @@ def test_guide_code_blocks_match_example_project(name: str) -> None:
     """The project contains each block of Python in the guide word for word."""
     site = ROOT / "docs" / "example"
     sources = "\n".join(path.read_text() for path in site.rglob("*.py"))
-    guide = (ROOT / "docs" / "django" / name).read_text()
-    blocks = re.findall(r"^```python\n(.*?)^```$", guide, re.MULTILINE | re.DOTALL)
+    blocks = code_blocks(text_of(f"docs/django/{name}"), "python")
     # Skip blocks that start with a file name. They are for the reader's own project, and aren't
     # quoted from the example.
     shown = [block for block in blocks if not re.match(r"# \w+\.py\n", block)]

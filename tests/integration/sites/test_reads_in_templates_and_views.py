@@ -1,6 +1,5 @@
 """Tests a site's reads: in templates, synchronously in async views, and from the database."""
 
-import re
 import shutil
 import sqlite3
 import sys
@@ -11,10 +10,10 @@ from importlib.metadata import version
 import pytest
 
 from tests.integration.storage.test_copied_data_directory import SITE
-from tests.support.manual import text_of
+from tests.support.child_process import BackgroundProcess
+from tests.support.manual import code_blocks, text_of
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.serving import running
 from tests.support.temporary_projects import Project
 from tests.support.waiting import eventually
 
@@ -25,7 +24,7 @@ Template("{{% load gossip %}}" + {!r}).render(Context()).strip()
 
 
 def test_get_value_and_template_filter_use_default_only_for_missing_key(tmp_path):
-    [flag] = re.findall(r"```django\n(.*?)```", text_of("README.md"), re.DOTALL)
+    [flag] = code_blocks(text_of("README.md"), "django")
     project = Project(tmp_path)
     with project.shell() as shell:
         both = (
@@ -63,7 +62,7 @@ def test_synchronous_reads_in_async_view_use_node_and_fall_back_to_database_if_i
     peer = NodeProcess(
         free_port(), tmp_path / "p", settings={"GOSSIP_BOOTSTRAP_PEERS": project.url}
     )
-    with project, peer, running(command, project.environment()) as server:
+    with project, peer, BackgroundProcess(command, env=project.environment()) as server:
         server.wait_for("Uvicorn running")
         project.client.set("a", "stored")
         with closing(sqlite3.connect(project.data_dir / "gossip.sqlite3")) as database:

@@ -19,14 +19,15 @@ from pathlib import Path
 import pytest
 
 from tests.support import example_site as example
+from tests.support.child_process import run_python
 from tests.support.example_site import Instance, Server
-from tests.support.fork_server import run
 from tests.support.manual import text_of
 from tests.support.network_fault_proxy import Network, Trouble
 from tests.support.node_client import dialed
-from tests.support.node_process import NodeProcess
+from tests.support.node_process import NodeProcess, started
 from tests.support.ports import free_port
-from tests.support.serving import get, opened, read_to_end
+from tests.support.raw_sockets import get, opened, read_to_end
+from tests.support.temporary_projects import append_to_files
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
@@ -115,17 +116,14 @@ class Site:
         self.name = server
         self._shop = shop = example.copy(directory / "site")
         self._lock = directory / "node" / "engine.lock"
-        for name, text in ADDED.items():
-            with (shop / "shop" / name).open("a") as file:
-                file.write(text)
+        append_to_files(shop / "shop", ADDED)
         settings = {"NODE_ID": "site", "GOSSIP_DATA_DIR": str(self._lock.parent)}
         self.server = self.node = Program(f"{typed(server)} {options}", shop, settings)
         self.pages = "/cluster"
         if server == "wsgi":
             self.node, self.pages = Program("python manage.py rungossip", shop, settings), ""
         self.programs = {self.server, self.node}
-        migrate = [sys.executable, "manage.py", "migrate"]
-        run(migrate, cwd=shop, env=self.node.environment()).check_returncode()
+        run_python("manage.py", "migrate", cwd=shop, env=self.node.environment(), warm=True)
 
     def start(self) -> None:
         """Start each program that isn't running, as a process supervisor would."""
@@ -268,8 +266,7 @@ def test_site_responds_through_restarts_and_node_leaves_cluster_on_shutdown(
     site = Site(server, options, tmp_path)
     one_process = server in {"daphne", "runserver"}
     dials = {"GOSSIP_BOOTSTRAP_PEERS": site.node.url}
-    try:
-        site.start()
+    with started(site):
         site.server.wait_ready()
         with NodeProcess(free_port(), tmp_path / "peer", settings=dials) as peer:
             replicate("start", peer, site)
@@ -289,8 +286,6 @@ def test_site_responds_through_restarts_and_node_leaves_cluster_on_shutdown(
             # `runserver` exits without a graceful shutdown, so its node doesn't send `leave`.
             left = "suspected" if server == "runserver" else "inactive"
             eventually(lambda: peer.client.statuses()["site"] == left)
-    finally:
-        site.kill()
 
 
 def test_node_starting_during_server_shutdown_still_leaves_cluster(tmp_path: Path) -> None:
@@ -298,13 +293,10 @@ def test_node_starting_during_server_shutdown_still_leaves_cluster(tmp_path: Pat
     site = Site("gunicorn", "-w 1", tmp_path)
     with NodeProcess(free_port(), tmp_path / "peer") as peer:
         site.server.settings["GOSSIP_BOOTSTRAP_PEERS"] = peer.url
-        try:
-            site.start()
+        with started(site):
             eventually(site.workers, pause=0.01)
             site.server.stop(WITHIN)
             eventually(lambda: peer.client.statuses().get("site") == "inactive", within=10)
-        finally:
-            site.kill()
 
 
 def test_peer_receives_leave_even_if_relaying_web_process_stops_together_with_node(
@@ -347,19 +339,15 @@ def test_node_stopped_while_connecting_to_bootstrap_peer_still_leaves_cluster(
         Network([(port, peer.port)]) as network,
     ):
         network.disturb_node(Trouble.DELAY, 0, 0.3)
-        try:
-            site.start()
+        with started(site):
             eventually(lambda: network.open_links, within=60, pause=0.01)
             site.server.stop(WITHIN)
             eventually(lambda: peer.client.statuses().get("site") == "inactive", within=10)
-        finally:
-            site.kill()
 
 
 def test_site_reads_from_database_when_node_fails_to_start(tmp_path: Path) -> None:
     site = Site("daphne", "", tmp_path)
-    try:
-        site.start()
+    with started(site):
         site.server.wait_ready()
         with NodeProcess(
             free_port(), tmp_path / "peer", settings={"GOSSIP_BOOTSTRAP_PEERS": site.node.url}
@@ -371,5 +359,3 @@ def test_site_reads_from_database_when_node_fails_to_start(tmp_path: Path) -> No
         eventually(lambda: site.is_on("sale") is not None)
         assert site.node.client.get("/cluster/readyz").status == 503
         assert site.is_on("sale")
-    finally:
-        site.kill()

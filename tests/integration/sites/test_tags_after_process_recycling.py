@@ -4,8 +4,6 @@ When the server shuts down instead, its processes must not wait to hand the tags
 """
 
 import os
-import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from contextlib import suppress
@@ -14,9 +12,11 @@ from pathlib import Path
 import pytest
 
 from tests.support import example_site
+from tests.support.child_process import run_python
 from tests.support.example_site import Instance, Server
 from tests.support.ports import free_port
 from tests.support.python_process import shell
+from tests.support.temporary_projects import append_to_files
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
@@ -53,12 +53,9 @@ threading.Thread(target=end_like_the_last_request, daemon=True).start()
 @pytest.fixture(params=[Server.GUNICORN, Server.UVICORN], ids=lambda server: server.name)
 def instance(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Instance]:
     shop = example_site.copy(tmp_path / "site")
-    with (shop / "shop" / "asgi.py").open("a") as asgi:
-        asgi.write(ENDING.format(directory=str(tmp_path)))
+    append_to_files(shop, {"shop/asgi.py": ENDING.format(directory=str(tmp_path))})
     made = Instance(free_port(), shop, request.param)
-    subprocess.run(
-        [sys.executable, "manage.py", "migrate"], cwd=shop, env=made.environment(), check=True
-    )
+    run_python("manage.py", "migrate", cwd=shop, env=made.environment())
     try:
         made.bring_up()
         yield made

@@ -1,16 +1,14 @@
 """Tests a site under uWSGI, which forks from C code after the site reads a key at import time."""
 
-import os
-import signal
 import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from tests.support.child_process import BackgroundProcess
 from tests.support.node_client import Client
 from tests.support.ports import free_port
-from tests.support.serving import running
 from tests.support.system import program
 from tests.support.temporary_projects import Project
 from tests.support.waiting import eventually
@@ -76,15 +74,10 @@ def test_every_uwsgi_worker_can_read_and_write_keys(
         pages[page.json["pid"]] = page.json
         return len(pages) >= 2
 
-    with running(["setsid", *command], project.environment(), project.directory) as server:
-        try:
-            eventually(lambda: server.text.count("ready in") >= 1 + ("lazy" in options), within=60)
-            project.client.set("k", 2)
-            eventually(two_workers_have_answered)
-        finally:
-            # Kill the whole process group. Without a uWSGI master, nothing else would stop the
-            # second worker.
-            os.killpg(server.child.pid, signal.SIGKILL)
+    with BackgroundProcess(command, env=project.environment(), cwd=project.directory) as server:
+        eventually(lambda: server.text.count("ready in") >= 1 + ("lazy" in options), within=60)
+        project.client.set("k", 2)
+        eventually(two_workers_have_answered)
     for pid, page in pages.items():
         assert page == {"pid": pid, "k": 2, "import": at_import}
         assert f"seen/{pid}" in project.client.data()

@@ -10,7 +10,7 @@ import httpx
 import pytest
 from websockets.sync.client import connect
 
-from tests.support.node_process import Launch
+from tests.support.node_process import Launch, started
 from tests.support.temporary_projects import Checkout
 from tests.support.waiting import eventually
 
@@ -155,8 +155,7 @@ def test_csrf_failure_renders_project_template(developed):
 
 def test_runserver_reloads_after_import_error_is_fixed(tmp_path):
     node = Runserver(tmp_path, {ROUTING: "import consumers", "consumers.py": "import mistyped"})
-    node.start()
-    try:
+    with started(node):
         wait_logged(node, "mistyped")
 
         def mended():
@@ -166,8 +165,6 @@ def test_runserver_reloads_after_import_error_is_fixed(tmp_path):
             return "event=listening" in node.output.read_text()
 
         eventually(mended)
-    finally:
-        node.kill()
 
 
 def test_initial_superuser_logs_in_with_email_user_model_and_login_middleware(tmp_path):
@@ -180,13 +177,10 @@ MIDDLEWARE += ["django.contrib.auth.middleware.LoginRequiredMiddleware"]
     node = Checkout(tmp_path, files, **USER)
     node.manage("makemigrations", "shop")
     node.manage("migrate")
-    node.start()
-    try:
+    with started(node):
         wait_logged(node, "event=listening")
         with logged_in(node) as web:
             assert web.get("/admin/").is_success
-    finally:
-        node.kill()
 
 
 @pytest.mark.parametrize("app", ["django.contrib.admin", "own.Config"])

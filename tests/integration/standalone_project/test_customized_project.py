@@ -15,8 +15,8 @@ from websockets.sync.client import connect
 from gossip.api.parsers import MAX_BODY
 from tests.support.admin_browser import NAME, PASSWORD, Browser
 from tests.support.cluster import Cluster, with_key
-from tests.support.manual import commands, text_of
-from tests.support.node_process import Launch
+from tests.support.manual import commands, fenced_blocks, text_of
+from tests.support.node_process import Launch, started
 from tests.support.temporary_projects import Checkout
 from tests.support.waiting import eventually
 
@@ -495,12 +495,9 @@ def test_runserver_prints_import_error_at_startup(tmp_path, fault):
     node = Runserver(tmp_path, APP | fault)
     last = "ModuleNotFoundError: No module named 'absent'\n"
     assert node.manage("runserver", "--noreload", status=1).endswith(last)
-    node.start()
-    try:
+    with started(node):
         eventually(lambda: node.tail().endswith(last))
         assert node.is_running
-    finally:
-        node.kill()
 
 
 def test_steps_in_extend_guide_work(tmp_path):
@@ -508,7 +505,7 @@ def test_steps_in_extend_guide_work(tmp_path):
     # Make importing pytest fail, because a reader's installation doesn't include it.
     node.add({"pytest.py": "raise ImportError"})
     (tmp_path / "gossip").symlink_to(node.settings["PYTHONPATH"] + "/gossip")
-    steps = re.findall(r"^```(\w+)\n(.*?)^```$", text_of(PAGE), re.MULTILINE | re.DOTALL)
+    steps = fenced_blocks(text_of(PAGE))
     typed = iter(commands(PAGE))
     with ExitStack() as running:
         for kind, text in steps:

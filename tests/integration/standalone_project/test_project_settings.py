@@ -5,12 +5,12 @@ Common tools, such as pytest, git and ruff, also work with apps added to that pr
 
 import re
 import shutil
-import subprocess
 import sys
 
 import pytest
 
-from tests.support.node_process import ROOT, Launch
+from tests.support.child_process import ROOT, run_command
+from tests.support.node_process import Launch
 from tests.support.shop_project import SEPARATE, Shop
 from tests.support.temporary_projects import Checkout
 
@@ -37,9 +37,7 @@ def ids(output):
 
 def run_in(checkout, *words):
     env = checkout.environment()
-    return subprocess.run(
-        words, cwd=checkout.cwd, env=env, capture_output=True, text=True, check=False
-    )
+    return run_command(words, cwd=checkout.cwd, env=env, status=None)
 
 
 def test_applying_system_check_hints_clears_warnings_caused_by_adding_an_app(tmp_path):

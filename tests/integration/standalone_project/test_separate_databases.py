@@ -5,7 +5,6 @@ Without that call, a system check warns about the shared database.
 
 import re
 import shutil
-import subprocess
 import sys
 from contextlib import ExitStack, closing
 
@@ -13,11 +12,11 @@ import httpx
 import pytest
 
 from tests.support.admin_browser import Browser
+from tests.support.child_process import ROOT, run_command
 from tests.support.earlier_releases import RELEASE_0_7, checkout
-from tests.support.guide import python_files
 from tests.support.hanging_postgres import hanging
-from tests.support.manual import commands, text_of
-from tests.support.node_process import ROOT, Launch, NodeProcess
+from tests.support.manual import commands, python_files, text_of
+from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port
 from tests.support.postgres import postgres
 from tests.support.shop_project import (
@@ -141,12 +140,10 @@ def test_documented_procedure_restores_rows_from_backup_after_disk_loss(tmp_path
 
         shutil.rmtree(shop.data_dir)
         (shop.cwd / "db.sqlite3").unlink()
-        subprocess.run(
+        run_command(
             ["bash", "-ec", f'python() {{ "$0" "$@"; }}\n{procedure}', sys.executable],
             cwd=shop.cwd,
             env=shop.environment() | {"HOME": str(shop.cwd)},
-            check=True,
-            timeout=120,
         )
         shop.output.unlink()
         with shop, closing(Browser(shop)) as browser:

@@ -5,11 +5,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.child_process import BackgroundProcess
 from tests.support.earlier_releases import RELEASE_0_4, checkout, run_from
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.postgres import Postgres
-from tests.support.serving import listens, running
+from tests.support.raw_sockets import listens
 from tests.support.temporary_projects import Project
 from tests.support.waiting import eventually
 
@@ -81,7 +82,8 @@ GOSSIP = {{"GOSSIP_API_TOKENS": "a-token-of-this-test"}}
     port = ["--port", str(loser.port)] * ("uvicorn" in server)
     write = "POST", "/gossip/data", b'{"key": "k", "value": 1}'
     headers = {"Authorization": "Bearer a-token-of-this-test", "Content-Type": "application/json"}
-    with running([sys.executable, "-m", *server.split(), *port], loser.environment()) as process:
+    command = [sys.executable, "-m", *server.split(), *port]
+    with BackgroundProcess(command, env=loser.environment()) as process:
         eventually(loser.client.is_ready, within=60)
         with winner:
             assert loser.client.request(*write, **headers).status == 503

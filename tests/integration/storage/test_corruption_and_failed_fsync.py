@@ -2,7 +2,6 @@
 
 import shutil
 import sqlite3
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
@@ -12,6 +11,7 @@ import pytest
 from tests.integration.commands.test_export_and_import import gossip
 from tests.integration.conftest import SETTINGS
 from tests.support import system
+from tests.support.child_process import run_command
 from tests.support.cluster import Cluster
 from tests.support.node_process import NodeProcess
 from tests.support.waiting import eventually
@@ -40,7 +40,7 @@ def fault(node: NodeProcess, tmp_path: Path) -> Path:
     compiler = system.program("cc")
     file, library = tmp_path / "fault", tmp_path / "flush.so"
     command = [compiler, "-shared", "-fPIC", f'-DFAULT="{file}"', "-xc", "-", "-o", str(library)]
-    subprocess.run(command, input=FAILING_FLUSH.encode(), check=True)
+    run_command(command, input=FAILING_FLUSH)
     node.settings["LD_PRELOAD"] = str(library)
     node.bring_up()
     node.client.set("k", "before")

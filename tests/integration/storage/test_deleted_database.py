@@ -12,7 +12,7 @@ import pytest
 from gossip.stores.location import SQLITE_FILE
 from tests.support.cli_process import Script
 from tests.support.multi_process_node import ScaledNode, Worker
-from tests.support.node_process import Launch, NodeProcess, migrated
+from tests.support.node_process import Launch, NodeProcess, migrated, started
 from tests.support.ports import free_port
 from tests.support.temporary_projects import Project
 from tests.support.waiting import eventually
@@ -113,16 +113,13 @@ def test_standby_with_redis_exits_instead_of_using_replaced_database(tmp_path):
 def test_export_through_daphne_works_after_worker_loses_data_directory(tmp_path, lose):
     web = NodeProcess(free_port(), tmp_path / "node", launch=Launch.DAPHNE)
     worker = Worker(web.port, tmp_path / "worker", settings={"GOSSIP_DATA_DIR": str(web.data_dir)})
-    worker.start()
-    try:
+    with started(worker):
         eventually(lambda: "event=node " in worker.tail(), within=60)
         with web:
             web.client.set("before", 1)
             lose(web.data_dir)
             assert_refuses_and_exports(web.client, tmp_path)
             eventually(lambda: "event=data_dir_lost" in web.tail())
-    finally:
-        worker.kill()
     assert_untouched(web.data_dir)
 
 

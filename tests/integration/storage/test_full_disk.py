@@ -1,7 +1,6 @@
 """A node on a full file system says so, and reports a recovery only once there is free space."""
 
 import os
-import subprocess
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -9,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.support import system
+from tests.support.child_process import run_command
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.postgres import Postgres
@@ -25,11 +25,11 @@ def disk() -> Iterator[Path]:
     system.needs("root", os.geteuid() == 0)
     # Don't use pytest's temporary directory, which PostgreSQL's user may be unable to read.
     with tempfile.TemporaryDirectory(prefix="gossip-disk-") as directory:
-        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=24m", "none", directory], check=True)
+        run_command(["mount", "-t", "tmpfs", "-o", "size=24m", "none", directory])
         try:
             yield Path(directory)
         finally:
-            subprocess.run(["umount", "--lazy", directory], check=True)
+            run_command(["umount", "--lazy", directory])
 
 
 @pytest.fixture
@@ -51,7 +51,7 @@ def on_postgres(disk: Path, tmp_path: Path, postgres_server: Postgres) -> Iterat
             free_port(), tmp_path / "data", settings={"DATABASE_URL": server.url(name)}
         )
         command = [node.python, "manage.py", "migrate"]
-        subprocess.run(command, cwd=node.cwd, env=node.environment(), check=True)
+        run_command(command, cwd=node.cwd, env=node.environment())
         yield node
     finally:
         server.execute(f"DROP DATABASE {name} WITH (FORCE)")
@@ -89,8 +89,7 @@ def test_full_disk_is_reported_until_space_is_freed(
     request: pytest.FixtureRequest, disk: Path, database: str, errors: tuple[str, ...]
 ) -> None:
     node = request.getfixturevalue(database)
-    try:
-        node.bring_up()
+    with node:
         node.client.set("small", 0)
         filler = fill(disk)
         error = write_until_refused(node).removeprefix(REFUSED)
@@ -114,8 +113,6 @@ def test_full_disk_is_reported_until_space_is_freed(
         eventually(lambda: len(events(node)) == 2)
         assert "event=journal_recovered" in events(node)[1]
         node.client.set("after", os.urandom(50_000).hex())
-    finally:
-        node.kill()
 
 
 def test_start_on_full_disk_says_that_disk_is_full(disk: Path, on_sqlite: NodeProcess) -> None:

@@ -1,6 +1,5 @@
 """Nodes that store their state on a PostgreSQL server."""
 
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -8,8 +7,8 @@ import pytest
 
 from tests.integration.commands.test_export_and_import import gossip
 from tests.integration.conftest import SETTINGS
-from tests.support.fork_server import run
-from tests.support.node_process import ROOT, NodeProcess, clean_environment
+from tests.support.child_process import clean_environment, run_python
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.postgres import Postgres
 from tests.support.waiting import eventually
@@ -19,8 +18,8 @@ pytestmark = pytest.mark.full
 
 def migrate(url: str) -> None:
     """Create the tables by running `manage.py migrate`."""
-    command = [sys.executable, "manage.py", "migrate", "-v", "0"]
-    run(command, cwd=ROOT, env=clean_environment() | {"DATABASE_URL": url}).check_returncode()
+    env = clean_environment(DATABASE_URL=url)
+    run_python("manage.py", "migrate", "-v", "0", env=env, warm=True)
 
 
 @pytest.fixture(scope="module")

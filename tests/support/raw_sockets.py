@@ -1,27 +1,15 @@
-"""Helpers to start server processes, and to talk to them over raw sockets."""
+"""Talks HTTP and WebSocket to a server over raw sockets, so that tests control every byte."""
 
 import http.client
-import os
 import select
-import signal
 import socket
-import subprocess
-import threading
-import time
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
-from pathlib import Path
+from contextlib import suppress
 from typing import Any, BinaryIO
 
 from websockets.sync.client import ClientConnection, connect
 
-from tests.support.fork_server import WarmProcess
 from tests.support.node_client import Answer
-from tests.support.node_process import Launch
 
-ROOT = Path(__file__).parents[2]
-SERVERS = (Launch.RUNGOSSIP, Launch.DAPHNE)
-"""The two servers on which a standalone node enforces its limits."""
 DEADLINE = 20.0
 """The timeout for waits, in seconds. It is generous so that tests pass on a busy machine."""
 
@@ -29,93 +17,6 @@ HANDSHAKE = (
     b"GET /ws HTTP/1.1\r\nHost: test\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
     b"Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n\r\n"
 )
-
-
-class Process:
-    """A child process whose output is read continuously."""
-
-    def __init__(
-        self,
-        command: Sequence[str],
-        env: Mapping[str, str] | None = None,
-        cwd: Path = ROOT,
-        *,
-        warm: bool = False,
-    ) -> None:
-        inherited = {
-            name: value
-            for name, value in os.environ.items()
-            if not name.startswith(("GOSSIP_", "P2P_", "NODE_")) and name not in {"PORT", "HOST"}
-        }
-        environment = {**inherited, "PYTHONPATH": str(ROOT), **(env or {})}
-        reading, writing = os.pipe()
-        self._output = os.fdopen(reading, encoding="utf-8")
-        start = WarmProcess if warm else subprocess.Popen
-        with os.fdopen(writing, "wb") as output, Path(os.devnull).open("rb") as nothing:
-            self.child = start(
-                command, cwd=cwd, env=environment, stdin=nothing, stdout=output, stderr=output
-            )
-        self.lines: list[str] = []
-        self._news = threading.Condition()
-        self._reader = threading.Thread(target=self._read, daemon=True)
-        self._reader.start()
-
-    def wait_for(self, text: str) -> str:
-        """Wait for a line that contains this text; return the first one."""
-        # Allow extra time, because the process may first have to import modules and run migrations.
-        until = time.monotonic() + 3 * DEADLINE
-        with self._news:
-            while True:
-                for line in self.lines:
-                    if text in line:
-                        return line
-                left = until - time.monotonic()
-                if left <= 0 or not self._news.wait_for(lambda: text in self.text, left):
-                    raise AssertionError(f"no {text!r} in:\n{self.text}")
-
-    @property
-    def text(self) -> str:
-        return "".join(self.lines)
-
-    def stop(self, number: int = signal.SIGTERM) -> int:
-        """Send a signal and return the exit code."""
-        self.child.send_signal(number)
-        return self.ended()
-
-    def ended(self) -> int:
-        """Wait for the end of the process and of its output; return the exit code."""
-        code = self.child.wait(DEADLINE)
-        self._reader.join(DEADLINE)
-        return code
-
-    def kill(self) -> None:
-        """Kill the process if it still runs."""
-        if self.child.poll() is None:
-            self.child.kill()
-        self.ended()
-        self._output.close()
-
-    def _read(self) -> None:
-        for line in self._output:
-            with self._news:
-                self.lines.append(line)
-                self._news.notify_all()
-
-
-@contextmanager
-def running(
-    command: Sequence[str],
-    env: Mapping[str, str] | None = None,
-    cwd: Path = ROOT,
-    *,
-    warm: bool = False,
-) -> Iterator[Process]:
-    """Run a process during the block, and kill it at the end."""
-    process = Process(command, env, cwd, warm=warm)
-    try:
-        yield process
-    finally:
-        process.kill()
 
 
 def link(port: int, path: str = "/ws", **options: Any) -> ClientConnection:

@@ -228,7 +228,11 @@ class EntriesSerializer(CopyingSerializer):
     entries = serializers.ListField(
         child=serializers.DictField(),
         max_length=LIMITS.batch_keys,
-        help_text="The entries to merge: the lines of an export, except the first and the last",
+        help_text=(
+            "The entries to merge: the lines of an export, except the first and the last. Each line"
+            " may have up to 16 unknown fields. A field that looks like a misspelling of a known"
+            " field is still rejected"
+        ),
     )
 
 
@@ -322,9 +326,7 @@ STATE: Final = inline_serializer(
         "nodeId": serializers.CharField(),
         "version": CountField(),
         "lastUpdated": TimeField(allow_null=True),
-        "dataCount": CountField(
-            help_text="The number of keys that the node had when the response began"
-        ),
+        "dataCount": CountField(),
         "data": serializers.DictField(child=EntrySerializer()),
     },
 )

@@ -40,6 +40,7 @@ SPECTACULAR_SETTINGS = {
     "POSTPROCESSING_HOOKS": [
         "drf_spectacular.hooks.postprocess_schema_enums",
         "devtools.openapi.annotations.complete_requests",
+        "devtools.openapi.descriptions.describe_fields",
     ],
     "ENUM_NAME_OVERRIDES": {
         "MemberStatus": "gossip.api.serializers.MEMBER_STATUSES",

@@ -194,7 +194,11 @@ def _other_peers(node: NodeSettings) -> tuple[str, ...]:
 
 
 def _check_timeouts(node: NodeSettings, given: set[str]) -> None:
-    """Raise `ConfigurationError` if two timing variables are both set and contradict each other."""
+    """Raise `ConfigurationError` if two timing variables are both set and contradict each other.
+
+    The heartbeat interval must be less than the suspicion timeout, and the cleanup timeout must be
+    at least as long as the suspicion timeout.
+    """
     if "suspicion_timeout" not in given:
         return
     suspicion = f"GOSSIP_SUSPICION_TIMEOUT ({node.suspicion_timeout})"
@@ -217,6 +221,11 @@ def _with_room_for_heartbeats(node: NodeSettings) -> NodeSettings:
 
     Otherwise, connections would be closed between two heartbeats. The cleanup timeout is never
     adjusted, because it must be the same on all nodes.
+
+    If only `GOSSIP_HEARTBEAT_INTERVAL` is set, to 30000 or more, the node closes a silent
+    connection after three heartbeat intervals, instead of after 30 seconds. If only
+    `GOSSIP_SUSPICION_TIMEOUT` is set, to 10000 or less, the node shortens the heartbeat interval to
+    a third of that timeout.
     """
     if node.heartbeat_interval < node.suspicion_timeout:
         return node

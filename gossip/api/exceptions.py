@@ -108,8 +108,7 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
         case WriteRefused() if error.reason == "condition":
             # Respond with 412 if the request has a precondition header such as `If-Match`. A failed
             # `ifVersion` option alone gives 409 Conflict.
-            headers = context["request"].headers
-            status = 412 if "If-Match" in headers or "If-None-Match" in headers else 409
+            status = 412 if _has_precondition(context["request"]) else 409
         case WriteRefused() | SendRefused() if error.reason in _BY_REASON:
             status = _BY_REASON[error.reason]
         case WriteRefused() if error.reason == "quota":
@@ -150,6 +149,10 @@ def _fields(error: Exception) -> dict[str, object]:
     if isinstance(error, UnknownKey):
         fields["effect"] = error.effect
     return fields
+
+
+def _has_precondition(request: HttpRequest) -> bool:
+    return "If-Match" in request.headers or "If-None-Match" in request.headers
 
 
 def bad_request(request: HttpRequest, exception: Exception) -> HttpResponse:

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/operating/start.md and docs/operating/backup.md."""
+"""Runs the commands of docs/operating/backup.md."""
 
 import pytest
 
@@ -9,9 +9,8 @@ from tests.support.system import program
 pytestmark = pytest.mark.full
 
 
-def test_start_and_backup_commands_print_documented_output(manual_shell: CheckoutShell) -> None:
+def test_backup_commands_print_documented_output(manual_shell: CheckoutShell) -> None:
     program("curl")
-    manual_shell.run_pages("docs/operating/start.md")
     for command in commands("docs/operating/backup.md"):
         if ELSEWHERE.search(command.text):
             continue

@@ -227,6 +227,7 @@ async def test_put_and_delete_obey_if_match(
     headers = {"If-Match": '"5-00000000"', **JSON}
     answer = await client.request(method, "/gossip/data/k", content="2", headers=headers)
     assert answer.status_code == 412
+    assert "If-Match" not in answer.headers
     stored = await fake.get("k")
     assert stored is not None
     assert stored.value == b"1"

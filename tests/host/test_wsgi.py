@@ -46,7 +46,7 @@ class Site:
         self.client = Client(self._port)
         self.node = stack.enter_context(NodeProcess(free_port(), directory / "node"))
         self.node.client.set("price", 100)
-        (directory / "wsgi.py").write_text(*python_files("docs/django/serve.md", "wsgi.py"))
+        (directory / "wsgi.py").write_text(*python_files("docs/django/signals.md", "wsgi.py"))
 
     def serve(self, options: str, application: str = "wsgi:application", **variables: str) -> None:
         env = checkout_environment(

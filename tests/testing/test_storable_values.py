@@ -1,0 +1,100 @@
+"""Checks the table under "Which values you can store" in docs/django/state.md."""
+
+import re
+import warnings
+from base64 import b64encode
+from collections.abc import Callable, Iterator
+from datetime import UTC, date, datetime, time, timedelta
+from decimal import Decimal
+from functools import partial
+from math import inf, nan
+from uuid import UUID
+
+import pytest
+from django.contrib.auth.models import User
+from django.db.models import TextChoices
+from pytest_django import Settings
+
+from gossip import services
+from gossip.cache import GossipCache
+from gossip.constance import GossipBackend
+from gossip.testing import memory_node
+from tests.support.manual import text_of
+
+
+class Size(TextChoices):
+    SMALL = "small"
+
+
+SAMPLES: dict[str, list[object]] = {
+    "`date`, `datetime`, `time`": [date(2025, 1, 2), datetime(2025, 1, 2, tzinfo=UTC), time(9)],
+    "`timedelta`": [timedelta(seconds=1.5)],
+    "`Decimal`, `UUID`": [Decimal("19.90"), UUID(int=1)],
+    "`bytes`": [b"\xff"],
+    "`tuple`": [(1, 2)],
+    "`set`": [{1, 2}],
+    "Integer beyond ±(2^53 − 1)": [2**53 + 1, -(2**53) - 1, 2**70 + 1],
+    "Whole float, such as `2.0`": [2.0],
+    "Infinity, NaN": [inf, nan],
+    "`TextChoices` member": [Size.SMALL],
+    "Model instance": [User(pk=1)],
+}
+"""The values to try for each row of the table."""
+CONVERTED = {list: "A list", int: "An integer", str: "A string"}
+
+
+def documented_rows() -> dict[str, list[str]]:
+    """Return the table's other cells by the text of each row's first cell."""
+    section = text_of("docs/django/state.md").split("## Which values you can store\n")[1]
+    section = re.sub(r"\[(.*?)\]\(.*?\)", r"\1", section.split("\n## ")[0])
+    rows = [line.split(" | ") for line in re.findall(r"^\| (.*) \|$", section, re.MULTILINE)]
+    return {name: cells for name, *cells in rows[1:]}
+
+
+def outcome(write: Callable[[object], object], read: Callable[[], object], value: object) -> str:
+    """Write a value, read it back, and describe the result in the table's words."""
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always", RuntimeWarning)
+        try:
+            write(value)
+        except (services.EntryFault, TypeError) as error:
+            return f"`{type(error).__name__}`"
+    result = read()
+    if repr(result) == repr(value):
+        return "Unchanged"
+    if any(warning.category is RuntimeWarning for warning in caught):
+        assert result == pytest.approx(value)
+        return "**Rounded**, with a `RuntimeWarning`"
+    assert result == (list(value) if isinstance(value, tuple) else value)
+    return CONVERTED[type(result)]
+
+
+def outcomes(value: object) -> list[str]:
+    """Return the outcomes for the services, the cache and constance, in that order."""
+    cache, constance = GossipCache("", {}), GossipBackend()
+    stores = [
+        (services.set, services.get_value),
+        (cache.set, cache.get),
+        (constance.set, constance.get),
+    ]
+    return [outcome(partial(write, "KEY"), partial(read, "KEY"), value) for write, read in stores]
+
+
+@pytest.fixture(autouse=True)
+def _site(settings: Settings) -> Iterator[None]:
+    settings.CONSTANCE_CONFIG = {"KEY": (None, "")}
+    with memory_node():
+        yield
+
+
+def test_every_row_has_sample_values() -> None:
+    assert list(documented_rows()) == list(SAMPLES)
+
+
+@pytest.mark.parametrize("row", SAMPLES)
+def test_values_behave_as_documented_and_suggested_replacements_round_trip(row: str) -> None:
+    *documented, advice = documented_rows()[row]
+    for value in SAMPLES[row]:
+        assert outcomes(value) == documented, value
+        replacement = eval(advice.strip("`"), {"value": value, "b64encode": b64encode})
+        assert outcomes(replacement) == ["Unchanged"] * 3, replacement

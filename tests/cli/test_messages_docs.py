@@ -13,7 +13,7 @@ from gossipnode.client import Client
 from tests.support.child_process import Process, clean_environment, running_process
 from tests.support.cli_process import COMMAND, Script
 from tests.support.cluster import Cluster
-from tests.support.manual import code_blocks, commands, named_python_files, text_of
+from tests.support.manual import code_blocks, commands, text_of
 from tests.support.manual_shell import ManualShell, run_python_example
 from tests.support.node_process import NodeProcess
 from tests.support.shared_node import url
@@ -22,7 +22,8 @@ from tests.support.waiting import eventually
 pytestmark = pytest.mark.full
 
 PAGES = ("docs/clients/discovery.md", "docs/clients/messages.md")
-PROGRAMS = dict(named_python_files(text_of(*PAGES)))
+SIGNER = text_of("docs/clients/signatures/signer.py")
+COLLECTOR = text_of("docs/clients/signatures/collect.py")
 
 
 @pytest.fixture(scope="module")
@@ -56,7 +57,7 @@ def test_python_example_prints_documented_output(cluster: Cluster, page: str) ->
 def test_signing_example_collects_three_signatures_despite_dead_and_faulty_signers(
     cluster: Cluster,
 ) -> None:
-    honest = PROGRAMS["signer.py"]
+    honest = SIGNER
     confused = honest.replace("message.value.encode()", "b'something else'")
     ids = [node.client.node_id() for node in cluster]
     with ExitStack() as stack:
@@ -75,7 +76,7 @@ def test_signing_example_collects_three_signatures_despite_dead_and_faulty_signe
         signers[4].kill()
         dead.kill()
 
-        collect = start(asker, PROGRAMS["collect.py"], "block 17")
+        collect = start(asker, COLLECTOR, "block 17")
         output, errors = collect.communicate(timeout=30)
         assert collect.returncode == 0, errors
         signatures = dict(line.split() for line in output.splitlines())
@@ -87,6 +88,6 @@ def test_signing_example_collects_three_signatures_despite_dead_and_faulty_signe
         # With only two honest signers left, the collector has to read the invalid signature, and
         # must ignore it.
         signers[3].kill()
-        collect = start(asker, PROGRAMS["collect.py"].replace("wait=5", "wait=2"), "block 18")
+        collect = start(asker, COLLECTOR.replace("wait=5", "wait=2"), "block 18")
         refusal = f"ignoring {ids[0]}\nonly 2 of 3 signatures\n"
         assert collect.communicate(timeout=30) == ("", refusal)

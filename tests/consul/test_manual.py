@@ -15,7 +15,7 @@ import pytest
 from tests.support.child_process import BackgroundProcess
 from tests.support.cli_process import COMMAND
 from tests.support.cluster import Cluster
-from tests.support.manual import code_blocks, commands, fenced_blocks, text_of
+from tests.support.manual import commands, fenced_blocks, text_of
 from tests.support.manual_shell import ManualShell
 from tests.support.node_client import Client
 from tests.support.node_process import NodeProcess
@@ -28,7 +28,8 @@ pytestmark = pytest.mark.full
 PAGE = "docs/clients/consul.md"
 TEXT = text_of(PAGE)
 [SETTINGS] = re.findall(r"^settings='(.*?)'$", TEXT, re.MULTILINE | re.DOTALL)
-[FOR_KEYS] = code_blocks(TEXT, "yaml", "  consul:")
+FOR_KEYS = '  consul:\n    endpoints: ["127.0.0.1:3001"]\n'
+"""An addition to the providers in `traefik.yml`, which makes Traefik read routes from keys."""
 LOGIN = {"Authorization": f"Basic {base64.b64encode(b'ada:secret').decode()}"}
 FIRST, SECOND = "Hello from the shop", "Hello from another"
 

@@ -11,7 +11,8 @@ groups:
           summary: "{{ $labels.member }} has not responded since {{ $value | humanizeTimestamp }}"
           action: Check the member's machine, process and log, and start the member again. If it is gone for good, remove it with `gossipnode forget` or in the admin.
 
-      # A member that shuts down gracefully is no longer scraped, and isn't a health problem.
+      # A member that shuts down gracefully isn't a health problem. It triggers GossipNodeDown only
+      # if it is a static target or one of the `http_sd_configs` URLs.
       - alert: GossipMemberAbsent
         expr: max by (job) (gossip_members{status="absent"}) > 0
         for: 10m

@@ -68,7 +68,7 @@ async def entries_group() -> str:
 
     Raises:
         NoEngine: If no node is running.
-        Unavailable: If the node's ID can't be read.
+        gossip.services.Unavailable: If the node's ID can't be read.
 
     Examples:
         In a consumer's `connect()` method::
@@ -95,7 +95,7 @@ async def members_group() -> str:
 
     Raises:
         NoEngine: If no node is running.
-        Unavailable: If the node's ID can't be read.
+        gossip.services.Unavailable: If the node's ID can't be read.
 
     Examples:
         In a consumer's `connect()` method::
@@ -124,7 +124,7 @@ async def messages_group() -> str:
 
     Raises:
         NoEngine: If no node is running.
-        Unavailable: If the node's ID can't be read.
+        gossip.services.Unavailable: If the node's ID can't be read.
 
     Examples:
         In a consumer's `connect()` method::

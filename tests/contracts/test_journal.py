@@ -99,7 +99,7 @@ class DatabaseStore:
         return (await self._begin_epoch()).sync_status
 
 
-class WriteQueue:
+class Writers:
     """Opens a journal, and records the result that it reports for each commit."""
 
     def __init__(self, store: Store, bound: int = 1_000) -> None:
@@ -157,7 +157,7 @@ def store(
 
 
 async def test_each_commit_is_acknowledged_once_in_order(store: Store) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     for request in range(2_000):
         writers.commit(request, entry(f"key-{request % 700}", 1 + request))
     await writers.answered(2_000)
@@ -168,7 +168,7 @@ async def test_each_commit_is_acknowledged_once_in_order(store: Store) -> None:
 
 
 async def test_commit_of_several_entries_is_atomic(store: Store) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     many = {f"key-{number}": entry(f"key-{number}") for number in range(1_000)}
     writers.commit(1, *many.values())
     await writers.answered(1)
@@ -186,7 +186,7 @@ async def test_commit_of_several_entries_is_atomic(store: Store) -> None:
 
 
 async def test_delete_is_stored_as_tombstone(store: Store) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     writers.commit(1, entry("k", 1))
     writers.commit(2, entry("k", 2, None))
     await writers.answered(2)
@@ -195,7 +195,7 @@ async def test_delete_is_stored_as_tombstone(store: Store) -> None:
 
 
 async def test_commit_does_not_overwrite_newer_version(store: Store) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     writers.journal.store_entry(entry("k", 9))
     writers.commit(1, entry("k", 5))
     await writers.journal.close()
@@ -204,7 +204,7 @@ async def test_commit_does_not_overwrite_newer_version(store: Store) -> None:
 
 
 async def test_queued_entries_and_members_are_stored_in_background(store: Store) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     for version in (1, 2, 3):
         writers.journal.store_entry(entry("k", version))
     writers.journal.store_peer(PeerRecord(node_id="a", last_seen=1))
@@ -221,7 +221,7 @@ async def test_sync_status_callback_runs_after_earlier_entries_are_stored(
     store: Store,
 ) -> None:
     writers, sync_status = (
-        WriteQueue(store),
+        Writers(store),
         SyncStatus(floor=7, contact=9, withheld=("a\x00", "ü")),
     )
     reported: list[tuple[SyncStatus, int]] = []
@@ -237,7 +237,7 @@ async def test_sync_status_callback_runs_after_earlier_entries_are_stored(
 
 
 async def test_latest_sync_status_is_stored_after_database_recovers(store: Store) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     reported: list[SyncStatus] = []
     with store.failing():
         for request in (1, 2):
@@ -250,7 +250,7 @@ async def test_latest_sync_status_is_stored_after_database_recovers(store: Store
 
 
 async def test_forget_peer_deletes_stored_member(store: Store) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     writers.journal.store_peer(PeerRecord(node_id="a"))
     await until(lambda: writers.journal.backlog == 0)
     writers.journal.forget_peer("a")
@@ -259,7 +259,7 @@ async def test_forget_peer_deletes_stored_member(store: Store) -> None:
 
 
 async def test_history_records_beyond_max_records_are_deleted(store: Store) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     old, last = Record(1, 5, "started"), 1 + MAX_RECORDS
     records = [Record(last - 1, 6, "trouble", "clock", "", "2 s"), Record(last, 7, "stopped")]
     for record in (old, *records):
@@ -269,7 +269,7 @@ async def test_history_records_beyond_max_records_are_deleted(store: Store) -> N
 
 
 async def test_newest_history_records_are_kept_during_database_failure(store: Store) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     with store.failing():
         for number in range(1, RECORDS + 3):
             writers.journal.store_record(Record(number, 5, "trouble"))
@@ -284,7 +284,7 @@ async def test_newest_history_records_are_kept_during_database_failure(store: St
 
 
 async def test_backlog_counts_each_key_and_member_once(store: Store) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     with store.failing():
         for _ in range(2):
             writers.journal.store_entry(entry("k"))
@@ -297,7 +297,7 @@ async def test_backlog_counts_each_key_and_member_once(store: Store) -> None:
 
 
 async def test_commit_during_database_failure_fails_and_is_not_retried(store: Store) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     with store.failing():
         writers.commit(1, entry("mine"))
         writers.commit(2, entry("mine", 2))
@@ -313,7 +313,7 @@ async def test_commit_during_database_failure_fails_and_is_not_retried(store: St
 async def test_entries_queued_during_database_failure_are_stored_after_recovery(
     store: Store,
 ) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     with store.failing():
         writers.journal.store_entry(entry("learned"))
         writers.journal.store_peer(PeerRecord(node_id="a"))
@@ -330,7 +330,7 @@ async def test_entries_queued_during_database_failure_are_stored_after_recovery(
 async def test_forget_entry_deletes_tombstone_unless_newer_entry_replaced_it(
     store: Store,
 ) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     old, overwritten = Entry("old", 5, None), Entry("overwritten", 5, None)
     for tombstone in (old, overwritten):
         writers.journal.store_entry(tombstone)
@@ -344,7 +344,7 @@ async def test_forget_entry_deletes_tombstone_unless_newer_entry_replaced_it(
 async def test_forget_entry_is_retried_after_database_recovers(
     store: Store,
 ) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     old = Entry("old", 5, None)
     writers.journal.store_entry(old)
     await until(lambda: writers.journal.backlog == 0)
@@ -359,7 +359,7 @@ async def test_forget_entry_is_retried_after_database_recovers(
 
 
 async def test_journal_error_clears_after_recovery_without_new_writes(store: Store) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     with store.failing():
         writers.commit(1, entry("mine"))
         await writers.answered(1)
@@ -369,7 +369,7 @@ async def test_journal_error_clears_after_recovery_without_new_writes(store: Sto
 
 
 async def test_wait_for_room_returns_while_backlog_is_below_limit(store: Store) -> None:
-    writers = WriteQueue(store, bound=10)
+    writers = Writers(store, bound=10)
     with store.failing():
         for number in range(9):
             writers.journal.store_entry(entry(f"key-{number}"))
@@ -379,7 +379,7 @@ async def test_wait_for_room_returns_while_backlog_is_below_limit(store: Store) 
 
 
 async def test_wait_for_room_blocks_on_full_backlog_until_database_recovers(store: Store) -> None:
-    writers = WriteQueue(store, bound=10)
+    writers = Writers(store, bound=10)
     with store.failing():
         for number in range(10):
             writers.journal.store_entry(entry(f"key-{number}"))
@@ -398,7 +398,7 @@ async def test_wait_for_room_blocks_on_full_backlog_until_database_recovers(stor
 
 
 async def test_close_flushes_entire_backlog(store: Store) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     for number in range(2_500):
         writers.journal.store_entry(entry(f"key-{number}"))
     writers.commit(1, entry("mine"))
@@ -411,7 +411,7 @@ async def test_close_flushes_entire_backlog(store: Store) -> None:
 async def test_close_during_database_failure_fails_pending_commits_and_returns(
     store: Store,
 ) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     with store.failing():
         writers.journal.store_entry(entry("learned"))
         writers.commit(1, entry("mine"))
@@ -421,7 +421,7 @@ async def test_close_during_database_failure_fails_pending_commits_and_returns(
 
 
 async def test_closed_journal_rejects_writes_and_close_is_idempotent(store: Store) -> None:
-    writers = WriteQueue(store)
+    writers = Writers(store)
     await writers.journal.close()
     writers.commit(1, entry("k"))
     writers.journal.store_entry(entry("learned"))
@@ -431,7 +431,7 @@ async def test_closed_journal_rejects_writes_and_close_is_idempotent(store: Stor
     assert await store.entries() == {}
 
 
-DEEDS: dict[str, Callable[[WriteQueue], None]] = {
+DEEDS: dict[str, Callable[[Writers], None]] = {
     "commit": lambda writers: writers.commit(1, entry("mine")),
     "store_entry": lambda writers: writers.journal.store_entry(entry("learned")),
     "overwrite": lambda writers: writers.journal.store_entry(entry("there", 9)),
@@ -443,9 +443,9 @@ DEEDS: dict[str, Callable[[WriteQueue], None]] = {
 """All calls that make a journal change its store."""
 
 
-async def with_a_past(store: Store) -> WriteQueue:
+async def with_a_past(store: Store) -> Writers:
     """Open a journal on a store that has an entry, a tombstone and a member."""
-    writers = WriteQueue(store)
+    writers = Writers(store)
     writers.journal.store_entry(entry("there"))
     writers.journal.store_entry(entry("gone", 1, None))
     writers.journal.store_peer(PeerRecord(node_id="a"))
@@ -470,7 +470,7 @@ async def test_old_journal_cannot_modify_database_after_another_process_takes_ov
     store: Store,
 ) -> None:
     await (await with_a_past(store)).journal.close()
-    old = {deed: WriteQueue(store) for deed in DEEDS}
+    old = {deed: Writers(store) for deed in DEEDS}
     await store.take_over()
     before = await held(store)
     for deed, writers in old.items():
@@ -488,7 +488,7 @@ async def test_old_journal_cannot_modify_database_after_another_process_takes_ov
 async def test_only_new_journal_stores_entries_after_takeover(store: Store) -> None:
     old = await with_a_past(store)
     await store.take_over()
-    new = WriteQueue(store)
+    new = Writers(store)
     new.commit(1, entry("mine"))
     # Let the new journal finish before the old one writes, because the lock timeout is very short
     # in these tests.
@@ -519,7 +519,7 @@ async def test_old_journal_does_not_flush_backlog_after_takeover(store: Store) -
 
 
 async def test_close_and_wait_for_room_do_not_hang_after_takeover(store: Store) -> None:
-    writers = WriteQueue(store, bound=2)
+    writers = Writers(store, bound=2)
     await store.take_over()
     for number in range(3):
         writers.journal.store_entry(entry(f"key-{number}"))

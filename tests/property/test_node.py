@@ -204,7 +204,7 @@ class NodeMachine(RuleBasedStateMachine):
     def garble(self, data: st.DataObject, frame: str | bytes) -> None:
         self.done(self.subject.receive(self.draw_link(data), frame))
 
-    # WriteQueue
+    # Writers
 
     @rule(key=keys, value=small_values)
     def write(self, key: str, value: bytes | None) -> None:

@@ -61,7 +61,7 @@ class Link:
         self.flowing = asyncio.Event()
         self.flowing.set()
         self.ended = asyncio.Event()
-        self.write_queue: list[asyncio.StreamWriter] = []
+        self.writers: list[asyncio.StreamWriter] = []
 
     def suffer(self, trouble: Trouble, delay: float) -> None:
         """Start simulating a fault on this connection."""
@@ -86,7 +86,7 @@ class Link:
         """Reset the connections to both ends."""
         self.lost = False
         self.flowing.set()
-        for writer in self.write_queue:
+        for writer in self.writers:
             with suppress(OSError):
                 peer: socket.socket = writer.get_extra_info("socket")
                 peer.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)

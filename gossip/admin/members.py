@@ -82,7 +82,7 @@ class MemberAdmin(MemoryListAdmin):
         "name": lambda view: display_name(view.record).lower(),
         "status": lambda view: _PROBLEMS_FIRST.index(view.status),
         "seen": rows.last_sign,
-        "software": lambda view: view.record.software,
+        "software": rows.version_order,
     }
 
     def own_urls(self) -> list[URLPattern]:

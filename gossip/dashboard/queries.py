@@ -9,7 +9,7 @@ from urllib.parse import urlencode
 from django.http import QueryDict
 
 from gossip.core.stats import MemberView
-from gossip.dashboard.rows import MemberTableRow, display_name, member_row, tag_texts
+from gossip.dashboard.rows import MemberTableRow, display_name, member_row, tag_texts, version_order
 from gossip.utils.escaping import literal
 
 ROWS: Final = 25
@@ -46,7 +46,7 @@ _ORDERS: Final[dict[str, Callable[[MemberView], object]]] = {
     "trouble": lambda view: (WORST_FIRST[view.status], -(view.silent_since or 0)),
     "name": lambda _: 0,
     "seen": lambda view: view.record.last_seen,
-    "software": lambda view: (view.record.software, view.record.version),
+    "software": version_order,
     "data": lambda view: view.same_data is not False,
 }
 """The sort key for each value of the `sort` parameter. Members that tie are sorted by name."""

@@ -4,6 +4,7 @@ The results are plain text, not HTML. Invisible characters are escaped in keys a
 values are truncated.
 """
 
+import re
 from datetime import UTC, datetime
 from typing import NamedTuple
 from urllib.parse import quote
@@ -113,6 +114,15 @@ def last_sign(view: MemberView) -> int:
     because a member becomes suspected only some seconds after its last message.
     """
     return min(filter(None, (view.record.last_seen, view.silent_since)), default=0)
+
+
+def version_order(view: MemberView) -> tuple[list[int], str, str]:
+    """Return a key that sorts members by version, so that 0.9.0 comes before 0.10.0.
+
+    A peer can announce any text as its version, and a legacy node has only a protocol version.
+    """
+    numbers = [int(digits) for digits in re.findall("[0-9]+", view.record.software)]
+    return numbers, view.record.software, view.record.version
 
 
 def entry_row(entry: Entry, now: int) -> EntryTableRow:

@@ -82,6 +82,14 @@ def test_member_list_shows_problems_first_and_offers_forget_only_for_disconnecte
     assert [it["Member"] for it in by_name] == ["z", "me", "b", "a"]
 
 
+def test_member_list_sorts_versions_by_number(client: Client, fake: FakeNode) -> None:
+    for version in "0.10.0", "0.9.0":
+        fake.know(f"peer-{version}", "active", software=version)
+    column = list(table(client.get(MEMBERS).text)[0]).index("Version")
+    found = table(client.get(f"{MEMBERS}?q=peer&o={column}").text)
+    assert [row["Version"] for row in found] == ["0.9.0", "0.10.0"]
+
+
 def test_no_node_message_formats_command_as_code(client: Client) -> None:
     assert "<code>manage.py rungossip</code>" in client.get(MEMBERS).text
 

@@ -86,3 +86,10 @@ async def test_lost_and_suspected_members_sort_first_by_default(fake: FakeNode) 
         return "".join(row.node_id for row in rows)
 
     assert (ids("trouble"), ids("name"), ids("seen")) == ("dcab", "abcd", "dcba")
+
+
+async def test_versions_sort_by_number_instead_of_alphabetically(fake: FakeNode) -> None:
+    for name, version in {"a": "0.10.0", "b": "0.9.0", "c": "", "d": "custom²"}.items():
+        fake.know(name, "active", software=version)
+    rows = queries.members(PageParams(sort="software"), await fake.members(), NOW).rows
+    assert [row.node_id for row in rows] == ["c", "d", "b", "a"]

@@ -183,7 +183,9 @@ def forget(
         raise Failure("Name the members to forget, or give --lost, but not both.", ExitCode.USAGE)
     with node(url, token) as client:
         listed = client.members(StatusChoice.LOST if lost else StatusChoice.ALL)
-        if not {*(named or ())} <= {text for each in listed for text in _names(each)}:
+        # The name of an active member may also be the name of an absent member that it replaced.
+        names = [_names(it) if it.status != StatusChoice.ACTIVE else {it.node_id} for it in listed]
+        if set(named or ()).difference(*names):
             listed += client.members(StatusChoice.ABSENT)
         # Look up all the members before removing any, so that a typo changes nothing.
         chosen = [_find(each, listed) for each in named] if named else listed
@@ -209,10 +211,10 @@ def _find(named: str, listed: list["Member"]) -> "Member":
     """
     found = [member for member in listed if member.node_id == named]
     found = found or [member for member in listed if named in _names(member)]
-    # Prefer failed members, because a new machine often has the same name as the one it replaced.
-    found = [
-        each for each in found if each.status in (StatusChoice.SUSPECTED, StatusChoice.LOST)
-    ] or found
+    # A new machine often has the same name as the one it replaced. Prefer members that have failed,
+    # and then members that have shut down.
+    stopped = [each for each in found if each.status != StatusChoice.ACTIVE]
+    found = [each for each in stopped if each.status != StatusChoice.INACTIVE] or stopped or found
     if not found:
         raise Failure(
             f"No member has the ID, name or address '{named}'. Run `gossipnode members` to see the"

@@ -62,11 +62,15 @@ class Empty(ScriptedNode):
         pass
 
 
-async def test_peek_reports_missing_key_as_uncertain_while_node_handles_event() -> None:
-    node = Empty()
+def driven(node: Node | ScriptedNode) -> tuple[Driver, InProcessNode]:
     nobody: Any = None
     driver = Driver(node, dialer=nobody, fetcher=no_fetcher, journal=MemoryJournal())
-    interface = InProcessNode(node, driver, nobody)
+    return driver, InProcessNode(node, driver, nobody)
+
+
+async def test_peek_reports_missing_key_as_uncertain_while_node_handles_event() -> None:
+    node = Empty()
+    driver, interface = driven(node)
     during = []
     node.script = lambda _: during.append(interface.peek("k")) or []
     driver.start(Started(incarnation=1))
@@ -81,9 +85,7 @@ async def test_peek_reports_missing_key_as_uncertain_before_node_starts() -> Non
     """Threads can reach an engine just before it starts, while its damaged keys are unknown."""
     config = Config(node_id="me", public_key="", gossip_endpoint=None, api_endpoint="")
     node = Node(config, Random(1))
-    nobody: Any = None
-    driver = Driver(node, dialer=nobody, fetcher=no_fetcher, journal=MemoryJournal())
-    interface = InProcessNode(node, driver, nobody)
+    driver, interface = driven(node)
     before = interface.peek("k")
     driver.start(Started(incarnation=1, damaged=("k",)))
     after = interface.peek("k")
@@ -95,9 +97,7 @@ async def test_peek_reports_value_as_uncertain_while_commit_is_being_applied() -
     """Otherwise a thread could see one key of a batch, and miss the next."""
     node = Empty()
     node.get = lambda key: Entry(key, 1, b"1")
-    nobody: Any = None
-    driver = Driver(node, dialer=nobody, fetcher=no_fetcher, journal=MemoryJournal())
-    interface = InProcessNode(node, driver, nobody)
+    driver, interface = driven(node)
     certain = []
     node.script = lambda _: certain.append(interface.peek("k")[0]) or []
     for event in (Committed(()), StopRequested()):

@@ -5,7 +5,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from itertools import product
 from pathlib import Path
-from random import Random
 from tempfile import TemporaryDirectory
 
 import msgspec
@@ -13,11 +12,8 @@ import pytest
 import pytest_asyncio
 
 from gossip.conf import load
-from gossip.core.config import Config
-from gossip.core.effects import Dial
 from gossip.core.errors import WriteRefused
 from gossip.core.events import KeyWrite
-from gossip.core.node import Node
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
 from gossip.core.user_messages import Outgoing
@@ -28,15 +24,15 @@ from gossip.host.redis.lease import worker_address
 from gossip.host.redis.lease_election import LeaseElection
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address, RpcServer
-from gossip.runtime.engine import Engine, EngineComponents
-from gossip.runtime.interfaces import STEP, DialRefused, Hub, NodeInterface
+from gossip.runtime.engine import Engine
+from gossip.runtime.interfaces import STEP, Hub, NodeInterface
 from gossip.runtime.listeners import Message, Topics
 from gossip.runtime.message_queue import SendRefused
 from gossip.runtime.watch import ChangeFilter, ChangeKind, WatchRefused
 from gossip.testing.engine import MemoryEngine
 from tests.support.fake_node import FakeNode
 from tests.support.redis_server import Valkey
-from tests.support.runtime_fakes import EmptyPast, MemoryJournal, no_fetcher, until
+from tests.support.runtime_fakes import MemoryJournal, memory_components, until
 
 
 class Subject:
@@ -87,28 +83,13 @@ async def in_process(
     prepared: Callable[[Engine], Awaitable[None]] | None = None,
 ) -> AsyncIterator[Subject]:
     """The interface of a real node in the same process, with a store in memory."""
-
-    async def nobody(dial: Dial, hub: Hub) -> None:
-        raise DialRefused("nothing listens")
-
-    config = Config(node_id="me", public_key="", gossip_endpoint=None, api_endpoint="")
-    journal = MemoryJournal()
-    node = Node(config, Random(1))
-    engine = Engine(
-        EngineComponents(
-            config=config,
-            node=node,
-            load=EmptyPast().load,
-            journal=journal,
-            dialer=nobody,
-            fetcher=no_fetcher,
-        )
-    )
+    parts = memory_components()
+    engine = Engine(parts)
     await engine.prepare()
     if prepared is not None:
         await prepared(engine)
     await engine.begin()
-    made = Subject.on(engine, journal)
+    made = Subject.on(engine, parts.journal)
     yield made
     made.release()
     await engine.finish()

@@ -67,9 +67,7 @@ async def started(
     runner = Runner(settings, role)
     task = asyncio.create_task(runner.run())
     try:
-        async with asyncio.timeout(30):
-            while not (runner.started.is_set() or task.done()):
-                await asyncio.sleep(0.005)
+        await until(lambda: runner.started.is_set() or task.done())
         if task.done():
             task.result()
         yield task
@@ -145,9 +143,7 @@ async def test_embedded_node_restarts_after_failure(
         async with started(settings, Role.IN_SITE):
             assert running() is None
             file.unlink()
-            async with asyncio.timeout(30):
-                while running() is None:
-                    await asyncio.sleep(0.01)
+            await until(lambda: running() is not None)
             first = running()
             await asyncio.to_thread(take_over)
             with pytest.raises(WriteRefused):
@@ -216,9 +212,8 @@ async def test_damaged_database_prevents_startup_with_one_line_error(
     assert lock_is_free(settings)
 
 
-async def test_stop_during_loading_releases_lock_without_serving(
-    settings: NodeSettings, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def stall_loading(monkeypatch: pytest.MonkeyPatch) -> asyncio.Event:
+    """Make the engine load its data forever. Return an event that is set when loading starts."""
     loading = asyncio.Event()
 
     async def load_for_ever(_engine: Engine) -> None:
@@ -226,6 +221,13 @@ async def test_stop_during_loading_releases_lock_without_serving(
         await asyncio.Event().wait()
 
     monkeypatch.setattr(Engine, "prepare", load_for_ever)
+    return loading
+
+
+async def test_stop_during_loading_releases_lock_without_serving(
+    settings: NodeSettings, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    loading = stall_loading(monkeypatch)
     runner = Runner(settings, Role.SIBLING)
     task = asyncio.create_task(runner.run())
     await asyncio.wait_for(loading.wait(), 30)
@@ -286,22 +288,14 @@ async def test_process_that_takes_over_node_while_shutting_down_still_reports_dr
     async with started(settings, Role.SIBLING):
         await registry.drain(0)
         sibling.release()
-        async with asyncio.timeout(30):
-            while not isinstance(running(), Engine):
-                await asyncio.sleep(0.01)
+        await until(lambda: isinstance(running(), Engine))
         assert registry.draining()
 
 
 async def test_daphne_shutdown_aborts_startup_of_embedded_node(
     settings: NodeSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    loading, ending = asyncio.Event(), asyncio.Event()
-
-    async def load_for_ever(_engine: Engine) -> None:
-        loading.set()
-        await asyncio.Event().wait()
-
-    monkeypatch.setattr(Engine, "prepare", load_for_ever)
+    loading, ending = stall_loading(monkeypatch), asyncio.Event()
     monkeypatch.setattr("django.conf.settings.GOSSIP", settings)
     living = asyncio.create_task(EmbeddedApplication(get_asgi_application()).run_until(ending))
     await asyncio.wait_for(loading.wait(), 30)
@@ -334,17 +328,12 @@ async def test_stop_during_last_startup_step_does_not_start_jobs(
 async def test_site_serves_requests_after_node_startup_times_out(
     settings: NodeSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    loading, ending = asyncio.Event(), asyncio.Event()
+    loading, ending = stall_loading(monkeypatch), asyncio.Event()
     served = []
-
-    async def load_for_ever(_engine: Engine) -> None:
-        loading.set()
-        await asyncio.Event().wait()
 
     async def site(scope, receive, send) -> None:
         served.append(scope["type"])
 
-    monkeypatch.setattr(Engine, "prepare", load_for_ever)
     monkeypatch.setattr("django.conf.settings.GOSSIP", settings)
     monkeypatch.setattr("gossip.host.embedded.START_TIMEOUT", 1.0)
     guest = EmbeddedApplication(site)

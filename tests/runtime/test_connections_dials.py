@@ -5,47 +5,17 @@ from structlog.testing import capture_logs
 from gossip.core.effects import Dial
 from gossip.core.events import DialFailed
 from gossip.runtime.connections import DialRunner
-from gossip.runtime.interfaces import Dialer, DialRefused, Hub, OpenLink, Wire
+from gossip.runtime.interfaces import Dialer, DialRefused, Hub
 from gossip.runtime.tasks import cancel
+from tests.support.fake_hub import Listening
 from tests.support.runtime_fakes import MemoryWire, until
 
 DIAL = Dial("ws://peer.example/ws", loopback_allowed=False)
 
 
-class RecordingHub:
-    """A fake `Hub` that also acts as the opened link, and records opens and closes."""
-
-    def __init__(self) -> None:
-        self.dialed: list[str | None] = []
-        self.closed_with: list[int | None] = []
-
-    def opened(
-        self,
-        wire: Wire,
-        *,
-        dialed: str | None = None,
-        remote_is_loopback: bool = False,
-        tls: bool = False,
-    ) -> OpenLink:
-        self.dialed.append(dialed)
-        return self
-
-    def received(self, data: str | bytes) -> bool:
-        raise AssertionError(data)
-
-    def stopped(self, size: int, fault: str | None = None, *, in_envelope: bool = False) -> bool:
-        raise AssertionError(fault)
-
-    async def room(self) -> None:
-        pass
-
-    def closed(self, code: int | None) -> None:
-        self.closed_with.append(code)
-
-
-async def dialed(dialer: Dialer) -> tuple[RecordingHub, list[DialFailed]]:
+async def dialed(dialer: Dialer) -> tuple[Listening, list[DialFailed]]:
     """Run one connection attempt, and return the hub and the reported failures."""
-    hub, failures = RecordingHub(), list[DialFailed]()
+    hub, failures = Listening(), list[DialFailed]()
     await DialRunner(dialer, hub, failures.append).run(DIAL)
     return hub, failures
 
@@ -83,7 +53,8 @@ async def test_exception_after_connecting_is_not_reported_as_failed_connection_a
 
     with capture_logs():
         hub, failures = await dialed(dialer)
-    assert (hub.dialed, hub.closed_with) == ([DIAL.url], [None])
+    [link] = hub.links
+    assert (link.dialed, link.frames, link.codes) == (DIAL.url, [], [None])
     assert failures == []
 
 
@@ -92,8 +63,9 @@ async def test_cancelling_dial_task_closes_connection() -> None:
         hub.opened(MemoryWire(), dialed=dial.url)
         await asyncio.Event().wait()
 
-    hub, failures = RecordingHub(), list[DialFailed]()
+    hub, failures = Listening(), list[DialFailed]()
     dialing = asyncio.create_task(DialRunner(dialer, hub, failures.append).run(DIAL))
-    await until(lambda: hub.dialed)
+    await until(lambda: hub.links)
     await cancel(dialing)
-    assert (hub.closed_with, failures) == ([None], [])
+    [link] = hub.links
+    assert (link.frames, link.codes, failures) == ([], [None], [])

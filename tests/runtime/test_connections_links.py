@@ -3,9 +3,10 @@ import asyncio
 import pytest
 import pytest_asyncio
 
-from gossip.core.events import Event, FrameReceived, LinkClosed, LinkId, LinkOpened
+from gossip.core.events import FrameReceived, LinkClosed, LinkId, LinkOpened
 from gossip.runtime.connections import WAITING_FRAMES, WAITING_SIZE, LinkConnection
 from gossip.runtime.inbox import Inbox
+from tests.runtime.test_inbox import drain
 from tests.support.runtime_fakes import MemoryWire, until
 
 ID = LinkId(7)
@@ -19,13 +20,6 @@ def inbox() -> Inbox:
 @pytest_asyncio.fixture
 async def link(inbox: Inbox) -> LinkConnection:
     return LinkConnection(LinkOpened(ID), MemoryWire(), inbox)
-
-
-def drain(inbox: Inbox) -> list[Event]:
-    events = []
-    while (event := inbox.next()) is not None:
-        events.append(event)
-    return events
 
 
 async def test_connection_events_keep_arrival_order(inbox: Inbox, link: LinkConnection) -> None:

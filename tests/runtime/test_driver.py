@@ -56,6 +56,7 @@ from tests.support.runtime_fakes import (
     MemoryJournal,
     MemoryWire,
     ScriptedNode,
+    explode,
     no_fetcher,
     until,
     writing,
@@ -208,17 +209,20 @@ async def test_node_is_told_when_send_queue_fills_up_and_when_it_drains() -> Non
         await until(lambda: LinkWritable(LinkId(1)) in node.events)
 
 
-async def test_next_frame_of_connection_waits_until_previous_frame_is_fully_processed() -> None:
+class BigFrame:
+    """A script that needs three `Resumed` events to finish processing the frame "big"."""
+
     left = 3
 
-    def script(event: Event) -> list[Effect]:
-        nonlocal left
+    def __call__(self, event: Event) -> list[Effect]:
         if isinstance(event, Resumed):
-            left -= 1
+            self.left -= 1
         big = isinstance(event, FrameReceived) and event.data == "big"
-        return [ScheduleResume()] if big or (isinstance(event, Resumed) and left) else []
+        return [ScheduleResume()] if big or (isinstance(event, Resumed) and self.left) else []
 
-    node = ScriptedNode(script)
+
+async def test_next_frame_of_connection_waits_until_previous_frame_is_fully_processed() -> None:
+    node = ScriptedNode(BigFrame())
     driver = make(node)
     heavy, light = driver.opened(MemoryWire()), driver.opened(MemoryWire())
     for frame in ("big", "next"):
@@ -234,16 +238,8 @@ async def test_unfinished_work_from_one_connection_does_not_pause_another(monkey
     # Disable the time limit of slices. On a slow machine, reading the frames would otherwise take
     # more slices than the three in which the unfinished work is resumed.
     monkeypatch.setattr("gossip.runtime.driver.SLICE_SECONDS", math.inf)
-    left = 3
-
-    def script(event: Event) -> list[Effect]:
-        nonlocal left
-        if isinstance(event, Resumed):
-            left -= 1
-        big = isinstance(event, FrameReceived) and event.data == "big"
-        return [ScheduleResume()] if big or (isinstance(event, Resumed) and left) else []
-
-    node = ScriptedNode(script)
+    big = BigFrame()
+    node = ScriptedNode(big)
     driver = make(node)
     heavy, light = driver.opened(MemoryWire()), driver.opened(MemoryWire())
     heavy.received("big")
@@ -252,7 +248,7 @@ async def test_unfinished_work_from_one_connection_does_not_pause_another(monkey
     for _ in range(2 * SLICE_EVENTS):
         light.received("light")
     async with running(driver):
-        await until(lambda: node.frames.count("light") == 2 * SLICE_EVENTS and not left)
+        await until(lambda: node.frames.count("light") == 2 * SLICE_EVENTS and not big.left)
         assert node.events[-1] == Resumed()
 
 
@@ -451,11 +447,6 @@ async def test_connection_opened_during_shutdown_is_closed_and_hidden_from_node(
 
 
 async def test_node_exception_stops_driver_and_closes_connections() -> None:
-    def explode(event: Event) -> list[Effect]:
-        if isinstance(event, FrameReceived):
-            raise ZeroDivisionError
-        return []
-
     node = ScriptedNode(explode)
     driver = make(node)
     wire = MemoryWire()

@@ -13,7 +13,6 @@ from gossip.core.errors import ConfigurationError, WriteRefused, WriteUnanswered
 from gossip.core.events import (
     CommitFailed,
     Event,
-    FrameReceived,
     LinkId,
     RequestId,
     Restored,
@@ -33,6 +32,7 @@ from tests.support.runtime_fakes import (
     MemoryWire,
     Script,
     ScriptedNode,
+    explode,
     no_fetcher,
     until,
     writing,
@@ -85,6 +85,13 @@ class World:
     async def start(self) -> None:
         await self.engine.prepare()
         await self.engine.begin()
+
+    async def pending_write(self) -> asyncio.Task:
+        """Start a write, and return its task once the write is waiting for the paused journal."""
+        self.journal.held = True
+        write = asyncio.create_task(self.engine.interface.write("k", b"1"))
+        await until(lambda: self.journal.waiting)
+        return write
 
 
 @pytest_asyncio.fixture
@@ -203,9 +210,7 @@ async def test_stopping_engine_repeatedly_is_safe_at_every_startup_stage() -> No
 
 async def test_engine_shutdown_continues_in_background_if_caller_is_cancelled(world: World) -> None:
     await world.start()
-    world.journal.held = True
-    write = asyncio.create_task(world.engine.interface.write("k", b"1"))
-    await until(lambda: world.journal.waiting)
+    write = await world.pending_write()
     impatient = asyncio.create_task(world.engine.finish())
     await asyncio.sleep(0)
     impatient.cancel()
@@ -224,11 +229,6 @@ async def test_damaged_database_makes_prepare_raise() -> None:
 
 
 async def test_node_crash_is_logged_and_releases_resources() -> None:
-    def explode(event: Event) -> list[Effect]:
-        if isinstance(event, FrameReceived):
-            raise ZeroDivisionError
-        return []
-
     world = World(explode)
     await world.start()
     wire = MemoryWire()
@@ -266,9 +266,7 @@ async def test_engine_stops_without_leaving_cluster_if_another_process_takes_ove
     await world.start()
     wire = MemoryWire()
     world.engine.hub.opened(wire)
-    world.journal.held = True
-    write = asyncio.create_task(world.engine.interface.write("k", b"1"))
-    await until(lambda: world.journal.waiting)
+    write = await world.pending_write()
     over = EpochOver(1, 2)
     with capture_logs() as logs:
         world.journal.refuse(str(over))
@@ -290,9 +288,7 @@ async def test_engine_stops_without_leaving_cluster_if_another_process_takes_ove
 async def test_takeover_during_shutdown_skips_leaving_cluster() -> None:
     world = World()
     await world.start()
-    world.journal.held = True
-    write = asyncio.create_task(world.engine.interface.write("k", b"1"))
-    await until(lambda: world.journal.waiting)
+    write = await world.pending_write()
     finishing = asyncio.create_task(world.engine.finish())
     await asyncio.sleep(0)
     world.journal.fail(EpochOver(1, 2))
@@ -304,9 +300,7 @@ async def test_takeover_during_shutdown_skips_leaving_cluster() -> None:
 async def test_no_frames_are_handled_after_takeover(world: World) -> None:
     await world.start()
     link = world.engine.hub.opened(MemoryWire())
-    world.journal.held = True
-    write = asyncio.create_task(world.engine.interface.write("k", b"1"))
-    await until(lambda: world.journal.waiting)
+    write = await world.pending_write()
     world.journal.fail(EpochOver(1, 2))
     with pytest.raises(EpochOver):
         await asyncio.wait_for(world.engine.wait_failed(), 5)
@@ -349,9 +343,7 @@ async def test_stopping_without_leaving_cluster_still_completes_pending_writes(
     wire, late = MemoryWire(), MemoryWire()
     await start_shared(world)
     world.engine.hub.opened(wire)
-    world.journal.held = True
-    write = asyncio.create_task(world.engine.interface.write("k", b"1"))
-    await until(lambda: world.journal.waiting)
+    write = await world.pending_write()
     finishing = asyncio.create_task(world.engine.finish(leave=False))
     await asyncio.sleep(0)
     await asyncio.sleep(0)

@@ -1,10 +1,10 @@
 """Databases for single tests, with the settings of the real one, and ways to break them."""
 
-import asyncio
 import sqlite3
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +15,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
 from gossip.conf.databases import postgres, settings_of
+from gossip.core.replica.entries import Entry
 from gossip.models import (
     DamagedRow,
     EntryRow,
@@ -25,10 +26,14 @@ from gossip.models import (
     StandingRow,
 )
 from gossip.stores import transactions
+from gossip.stores.loading import load_entries
 from gossip.stores.rows import upsert_entries
+from tests.support import waiting
 from tests.support.node_process import migrated
 
 ALIAS = "node"
+
+until = partial(waiting.until, seconds=10.0)
 
 
 def database_at(
@@ -137,8 +142,13 @@ def node_row(alias: str) -> NodeRow:
         connections[alias].close()
 
 
-async def until(condition: Callable[[], bool], seconds: float = 10.0) -> None:
-    """Wait for a condition; fails after `seconds`."""
-    async with asyncio.timeout(seconds):
-        while not condition():  # Poll, because other threads can't set an asyncio event.
-            await asyncio.sleep(0.002)
+def stored(alias: str) -> list[Entry]:
+    return [entry for batch in load_entries(alias=alias) for entry in batch]
+
+
+def execute(alias: str, sql: str) -> None:
+    try:
+        with connections[alias].cursor() as cursor:
+            cursor.execute(sql)
+    finally:
+        connections[alias].close()

@@ -13,10 +13,10 @@ from gossip.core.limits import Limits
 from gossip.core.replica.entries import MAX_VERSION, Entry
 from gossip.formats.json_scanner import ArchiveFault
 from gossip.stores.archive import BATCH, ImportProgress, export_chunks, has_table
-from gossip.stores.loading import begin_epoch, load_entries
+from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import stored_epoch, upsert_entries
 from gossip.utils.texts import lines
-from tests.stores.databases import database_at
+from tests.stores.databases import database_at, stored
 from tests.stores.exports import LINE, read
 
 LATEST = 10**13
@@ -34,10 +34,6 @@ def exported(alias: str) -> list[bytes]:
 def imported(alias: str, lines: Iterable[bytes]) -> ImportProgress:
     [*_, taken] = read(lines, Limits(), LATEST, alias=alias)
     return taken
-
-
-def stored(alias: str) -> list[Entry]:
-    return [entry for batch in load_entries(alias=alias) for entry in batch]
 
 
 @pytest.fixture

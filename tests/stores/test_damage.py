@@ -27,7 +27,8 @@ from gossip.stores.loading import begin_epoch, load_damaged, load_entries, resto
 from gossip.stores.rows import entry_to_row, upsert_entries
 from gossip.stores.sync_status import write_sync_status
 from tests.stores import exports
-from tests.stores.test_journal import execute, running
+from tests.stores.databases import execute
+from tests.stores.test_journal import running
 
 A, K, Z = (Entry(key, 5, b'{"b":1,"a":2}', 900, 7, "me") for key in "akz")
 ANYWHERE = [

@@ -23,6 +23,7 @@ from gossip.stores.loading import begin_epoch, load_entries
 from gossip.stores.rows import upsert_entries
 from tests.stores.databases import (
     every_connection,
+    execute,
     locked,
     paused_transactions,
     until,
@@ -37,14 +38,6 @@ def large(key: str, version: int = 1) -> Entry:
 async def stored(alias: str) -> dict[str, Entry]:
     batches = await asyncio.to_thread(lambda: list(load_entries(alias=alias)))
     return {entry.key: entry for batch in batches for entry in batch}
-
-
-def execute(alias: str, sql: str) -> None:
-    try:
-        with connections[alias].cursor() as cursor:
-            cursor.execute(sql)
-    finally:
-        connections[alias].close()
 
 
 class Answers:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import MAX_VERSION, Entry
 from gossip.stores.integrity import entry_from_row
-from gossip.stores.loading import begin_epoch, load_entries, load_peers
+from gossip.stores.loading import begin_epoch, load_peers
 from gossip.stores.rows import (
     delete_peers,
     entry_to_row,
@@ -20,6 +20,7 @@ from gossip.stores.rows import (
     upsert_entries,
     upsert_peers,
 )
+from tests.stores.databases import stored
 
 ASCENDING = (
     Entry("k", 1, b'"b"'),
@@ -42,10 +43,6 @@ entries = st.builds(
     timestamp=st.integers(0, MAX_VERSION),
     origin=st.none() | st.text(max_size=5),
 )
-
-
-def stored(alias: str) -> list[Entry]:
-    return [entry for batch in load_entries(alias=alias) for entry in batch]
 
 
 @given(entries)

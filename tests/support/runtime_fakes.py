@@ -3,9 +3,11 @@
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator
+from random import Random
 from typing import Any
 
-from gossip.core.effects import Commit, Effect, Fetch, HandedOver, Reply
+from gossip.core.config import Config
+from gossip.core.effects import Commit, Dial, Effect, Fetch, HandedOver, Reply
 from gossip.core.events import (
     Committed,
     Event,
@@ -17,11 +19,12 @@ from gossip.core.events import (
     WriteRequested,
 )
 from gossip.core.members.record import PeerRecord
+from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import MemberView, Overview, Stats
 from gossip.runtime import interfaces
-from gossip.runtime.engine import Loaded
+from gossip.runtime.engine import EngineComponents, Loaded
 from gossip.runtime.history import Record
 from gossip.runtime.instruments import Histogram, Vitals
 from gossip.runtime.timers import instant
@@ -239,3 +242,27 @@ class MemoryJournal:
     async def close(self) -> None:
         self.closed = True
         self.ended.set()
+
+
+async def _refuse_dial(dial: Dial, hub: interfaces.Hub) -> None:
+    raise interfaces.DialRefused("nothing listens")
+
+
+def memory_components(past: EmptyPast | None = None, **changes: Any) -> EngineComponents:
+    """Return an engine's components: a real core with a fake journal and no network."""
+    config = Config(node_id="me", public_key="", gossip_endpoint=None, api_endpoint="", **changes)
+    return EngineComponents(
+        config=config,
+        node=Node(config, Random(1)),
+        load=(past or EmptyPast()).load,
+        journal=MemoryJournal(),
+        dialer=_refuse_dial,
+        fetcher=no_fetcher,
+    )
+
+
+def explode(event: Event) -> list[Effect]:
+    """A `ScriptedNode` script that raises an exception when a frame arrives."""
+    if isinstance(event, FrameReceived):
+        raise ZeroDivisionError
+    return []

@@ -10,20 +10,12 @@ from redis.asyncio import Redis
 from gossip.core.errors import ConfigurationError
 from gossip.host.redis.client import RedisUnavailable
 from gossip.host.redis.lease import Lease, worker_address
+from tests.client.virtual import Clock
 from tests.support.redis_server import Valkey
 
 EPOCH, LEASE, PLACE = "{p}:epoch", "{p}:lease", "{p}:place"
 TERM = 30.0
 """A long lease term, because Redis's clock keeps running while the fake clock stands still."""
-
-
-class Clock:
-    """A fake clock that only advances when a test changes `now`."""
-
-    now = 100.0
-
-    def __call__(self) -> float:
-        return self.now
 
 
 @pytest.fixture

@@ -4,7 +4,6 @@ import asyncio
 import os
 from collections.abc import AsyncIterator
 from pathlib import Path
-from random import Random
 from typing import Any
 
 import msgspec
@@ -13,10 +12,7 @@ from redis.asyncio import Redis
 from structlog.testing import capture_logs
 
 from gossip.conf import NodeSettings, load
-from gossip.core.config import Config
-from gossip.core.effects import Dial
 from gossip.core.errors import Unavailable
-from gossip.core.node import Node
 from gossip.host.redis import lease_election
 from gossip.host.redis.backends import open_layer
 from gossip.host.redis.client import open_redis
@@ -25,36 +21,23 @@ from gossip.host.redis.lease_election import LeaseElection
 from gossip.rpc.client import RpcClient
 from gossip.rpc.protocol import Worker
 from gossip.rpc.server import Address
-from gossip.runtime.engine import Engine, EngineComponents
-from gossip.runtime.interfaces import DialRefused, Hub, TakenOver
+from gossip.runtime.engine import Engine
+from gossip.runtime.interfaces import TakenOver
 from gossip.stores.loading import begin_epoch
-from tests.stores.test_journal import execute
+from tests.stores.databases import execute
 from tests.support.redis_server import Valkey
-from tests.support.runtime_fakes import EmptyPast, MemoryJournal, no_fetcher, until
+from tests.support.runtime_fakes import memory_components, until
 
 EPOCH = 1
-
-
-async def nobody(dial: Dial, hub: Hub) -> None:
-    raise DialRefused("nothing listens")
 
 
 class World:
     """A worker that has the lease."""
 
     def __init__(self, redis: Redis, layer: Any, settings: NodeSettings) -> None:
-        config = Config(node_id="me", public_key="", gossip_endpoint=None, api_endpoint="")
-        self.node = Node(config, Random(1))
-        self.engine = Engine(
-            EngineComponents(
-                config=config,
-                node=self.node,
-                load=EmptyPast().load,
-                journal=MemoryJournal(),
-                dialer=nobody,
-                fetcher=no_fetcher,
-            )
-        )
+        parts = memory_components()
+        self.node = parts.node
+        self.engine = Engine(parts)
         self.redis = redis
         self.epoch_holds = True
         self.election = LeaseElection(settings, redis, layer, "me")

@@ -3,23 +3,19 @@
 import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import replace
-from random import Random
 
 import pytest
 from django.conf import settings
 from django.core.cache import caches
 
-from gossip.core.config import Config
 from gossip.core.members.record import PeerRecord
-from gossip.core.node import Node
 from gossip.host.redis import snapshot_cache
 from gossip.host.redis.cache import JsonSerializer
 from gossip.rpc.snapshot import EncodedMembers, parse, take
-from gossip.runtime.engine import Engine, EngineComponents
+from gossip.runtime.engine import Engine
 from gossip.runtime.timers import instant
-from tests.host.redis_node.test_lease_election import nobody
 from tests.support.fake_node import FakeNode
-from tests.support.runtime_fakes import EmptyPast, MemoryJournal, no_fetcher, until
+from tests.support.runtime_fakes import EmptyPast, memory_components, until
 
 
 class Past(EmptyPast):
@@ -34,21 +30,7 @@ async def engine(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Engine]:
     monkeypatch.setattr(snapshot_cache, "LOCAL_POLL_INTERVAL", 0.001)
     monkeypatch.setattr(snapshot_cache, "REFRESH", 3600.0)
     caches["node"].delete("view")
-    config = Config(
-        node_id="me", public_key="", gossip_endpoint=None, api_endpoint="", interval=3600.0
-    )
-    node = Node(config, Random(1))
-    journal = MemoryJournal()
-    made = Engine(
-        EngineComponents(
-            config=config,
-            node=node,
-            load=Past().load,
-            journal=journal,
-            dialer=nobody,
-            fetcher=no_fetcher,
-        )
-    )
+    made = Engine(memory_components(Past(), interval=3600.0))
     await made.prepare()
     await made.begin()
     yield made

@@ -3,21 +3,20 @@
 import pytest
 from playwright.sync_api import expect
 
-from tests.support.chromium import PHONE, Visit
+from tests.support.admin_browser import SUPERUSER
+from tests.support.chromium import PHONE, Visit, logged_in
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.full
 
-NAME, PASSWORD = "operator", "correct horse battery"
 SCRIPT = '\n#!/bin/sh\nif true; then\n    echo  "Größe"\nfi\n'
 
 
 @pytest.fixture(scope="module")
 def node(browser, tmp_path_factory):
-    settings = {"DJANGO_SUPERUSER_USERNAME": NAME, "DJANGO_SUPERUSER_PASSWORD": PASSWORD}
     data_dir = tmp_path_factory.mktemp("entries") / "node"
-    with NodeProcess(free_port(), data_dir, settings=settings) as node:
+    with NodeProcess(free_port(), data_dir, settings=SUPERUSER) as node:
         yield node
 
 
@@ -25,10 +24,7 @@ def node(browser, tmp_path_factory):
 def page(browser, node):
     """The list of entries, after logging in."""
     visit = Visit(browser, node.port)
-    page = visit.open("admin/gossip/entryrow/", live=False)
-    page.get_by_label("Username").fill(NAME)
-    page.get_by_label("Password").fill(PASSWORD)
-    page.get_by_role("button", name="Log in").click()
+    page = logged_in(visit, "admin/gossip/entryrow/")
     page.wait_for_selector("#changelist")
     yield page
     visit.close()

@@ -8,14 +8,14 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from gossip.runtime.watchers import WATCHERS
-from tests.support.chromium import Visit
+from tests.support.admin_browser import SUPERUSER
+from tests.support.chromium import Visit, logged_in
 from tests.support.nginx import Nginx, below_a_path, nginx
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.full
 
-NAME, PASSWORD = "operator", "correct horse battery"
 LISTEN = """() => {
     window.heard = [];
     window.source = new EventSource("/node1/gossip/events");
@@ -44,11 +44,7 @@ def proxy(browser: Browser, port: int) -> Iterator[Nginx]:
 def node(
     proxy: Nginx, port: int, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[NodeProcess]:
-    settings = {
-        "PUBLIC_URL": f"http://localhost:{proxy.port}/node1",
-        "DJANGO_SUPERUSER_USERNAME": NAME,
-        "DJANGO_SUPERUSER_PASSWORD": PASSWORD,
-    }
+    settings = SUPERUSER | {"PUBLIC_URL": f"http://localhost:{proxy.port}/node1"}
     data_dir = tmp_path_factory.mktemp("below") / "node"
     with NodeProcess(port, data_dir, settings=settings) as node:
         yield node
@@ -76,10 +72,7 @@ def test_admin_login_and_links_work_behind_proxy(visit: Visit, node: NodeProcess
     # Ignore the console error for `/favicon.ico`. That path is outside the node's prefix, and the
     # proxy serves nothing there.
     visit.silence_expected = True
-    page = visit.open("node1/admin/now/members/", live=False)
-    page.get_by_label("Username").fill(NAME)
-    page.get_by_label("Password").fill(PASSWORD)
-    page.get_by_role("button", name="Log in").click()
+    page = logged_in(visit, "node1/admin/now/members/")
     expect(page.get_by_role("cell", name="this node")).to_be_visible()
     page.get_by_role("link", name="View site").click()
     page.wait_for_selector("#live[data-state=live]")

@@ -3,24 +3,22 @@
 from collections.abc import Iterator
 
 import pytest
-from playwright.sync_api import Browser, Page, expect
+from playwright.sync_api import Browser, expect
 
 from gossip.api.schema import document
-from tests.support.chromium import PHONE, Visit
+from tests.support.admin_browser import SUPERUSER
+from tests.support.chromium import PHONE, Visit, logged_in
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.full
 
-NAME, PASSWORD = "operator", "correct horse battery"
 POD = "billing-worker-7d9f8b6c5-x2k4q"
 
 
 @pytest.fixture(scope="module")
 def node(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
-    settings = {
-        "DJANGO_SUPERUSER_USERNAME": NAME,
-        "DJANGO_SUPERUSER_PASSWORD": PASSWORD,
+    settings = SUPERUSER | {
         "GOSSIP_NODE_NAME": POD,
         "GOSSIP_REGION": "eu-central-1",
         "GOSSIP_TAGS": "http=billing.example.com:8080",
@@ -55,14 +53,6 @@ def test_api_docs_page_lists_every_operation_and_can_send_request(
     health.get_by_role("button", name="Try it out").click()
     health.get_by_role("button", name="Execute").click()
     expect(health.locator(".live-responses-table").first).to_contain_text("isolated")
-
-
-def logged_in(visit: Visit, path: str = "admin/") -> Page:
-    page = visit.open(path, live=False)
-    page.get_by_label("Username").fill(NAME)
-    page.get_by_label("Password").fill(PASSWORD)
-    page.get_by_role("button", name="Log in").click()
-    return page
 
 
 def test_entry_can_be_added_in_admin(visit: Visit, node: NodeProcess) -> None:

@@ -11,9 +11,9 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from gossip.utils.escaping import visible
-from tests.browser.test_other_pages import NAME, PASSWORD, logged_in
 from tests.integration.storage.test_postgresql import migrate
-from tests.support.chromium import Visit
+from tests.support.admin_browser import SUPERUSER
+from tests.support.chromium import Visit, logged_in
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.postgres import Postgres
@@ -31,11 +31,7 @@ def node(
 ) -> Iterator[NodeProcess]:
     url = postgres_server.url(postgres_server.new_database(), "?sslmode=disable")
     migrate(url)
-    settings = {
-        "DATABASE_URL": url,
-        "DJANGO_SUPERUSER_USERNAME": NAME,
-        "DJANGO_SUPERUSER_PASSWORD": PASSWORD,
-    }
+    settings = SUPERUSER | {"DATABASE_URL": url}
     data_dir = tmp_path_factory.mktemp("keys") / "node"
     with NodeProcess(free_port(), data_dir, settings=settings) as node:
         yield node

@@ -8,6 +8,7 @@ from tests.support.child_process import run_python
 from tests.support.node_process import NodeProcess
 
 NAME, PASSWORD = "operator", "correct horse battery"
+SUPERUSER = {"DJANGO_SUPERUSER_USERNAME": NAME, "DJANGO_SUPERUSER_PASSWORD": PASSWORD}
 TOKEN = re.compile(r'name="csrfmiddlewaretoken" value="(\w+)"')
 
 
@@ -46,10 +47,7 @@ class Browser:
 
 def make_user(node: NodeProcess) -> str:
     """Run `createsuperuser` with the node's settings, and return what it wrote to stderr."""
-    env = node.environment() | {
-        "DJANGO_SUPERUSER_USERNAME": NAME,
-        "DJANGO_SUPERUSER_PASSWORD": PASSWORD,
-    }
+    env = node.environment() | SUPERUSER
     arguments = "createsuperuser", "--noinput", "--email", "a@example.org"
     done = run_python("manage.py", *arguments, env=env, status=None, warm=True)
     errors = done.stderr.splitlines(keepends=True)

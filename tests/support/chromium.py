@@ -9,6 +9,7 @@ from urllib.parse import urlsplit
 from playwright.sync_api import Browser, ConsoleMessage, Page, Request, expect, sync_playwright
 
 from tests.support import system
+from tests.support.admin_browser import NAME, PASSWORD
 
 CHROMIUM = Path("/usr/bin/chromium")
 OPTIONS = (
@@ -102,3 +103,11 @@ class Visit:
             return
         self.complaints.append(f"dialog: {dialog.message}")
         dialog.dismiss()
+
+
+def logged_in(visit: Visit, path: str = "admin/") -> Page:
+    page = visit.open(path, live=False)
+    page.get_by_label("Username").fill(NAME)
+    page.get_by_label("Password").fill(PASSWORD)
+    page.get_by_role("button", name="Log in").click()
+    return page

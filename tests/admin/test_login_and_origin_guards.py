@@ -21,6 +21,7 @@ from gossip.admin.login_limit import ATTEMPTS, LoginLimit
 from gossip.api.handler import ApiHandler
 from gossip.project.routers import long_path
 from gossip.urls import admin_urls
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.django_db(transaction=True)
 both_paths = pytest.mark.parametrize("root", ["/admin/", "/de/admin/"])
@@ -104,9 +105,9 @@ async def test_simultaneous_logins_cannot_exceed_limit(web, settings, monkeypatc
     monkeypatch.setattr(SlowBackend, "checked", [], raising=False)
     monkeypatch.setattr(SlowBackend, "finish", threading.Event(), raising=False)
     logins = [asyncio.create_task(log_in(web, "/de/admin/")) for _ in range(2 * ATTEMPTS)]
-    async with asyncio.timeout(30):
-        while len(SlowBackend.checked) + sum(login.done() for login in logins) < len(logins):
-            await asyncio.sleep(0.01)
+    await until(
+        lambda: len(SlowBackend.checked) + sum(login.done() for login in logins) >= len(logins), 30
+    )
     SlowBackend.finish.set()
     assert sorted(await asyncio.gather(*logins)) == [200] * ATTEMPTS + [429] * ATTEMPTS
     assert len(SlowBackend.checked) == ATTEMPTS

@@ -289,14 +289,11 @@ def test_frozen_member_is_not_shown_as_in_sync_or_connected(cluster: Cluster, vi
     page, overview, other = visit().open("?view=members"), visit().open(), cluster.nodes[1]
     row = member(page, other.client.node_id())
     expect(row).to_contain_text("in sync")
-    other.pause()
-    try:
+    with other.paused():
         expect(row.locator(".badge")).to_have_text("suspected")
         expect(row).not_to_contain_text("in sync", timeout=1_000)
         expect(overview.locator(".picture [data-status=suspected]")).to_have_count(1)
         assert overview.locator(".picture line").count() <= 1
-    finally:
-        other.resume()
 
 
 # When nodes don't respond

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from gossip.conf.cluster_key import new_key, write_key
 from tests.support import earlier_releases
 from tests.support.cli_process import Script
+from tests.support.cluster import with_key
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.shared_node import url
@@ -25,8 +25,7 @@ UNSIGNED = json.dumps(
 @pytest.fixture(scope="module")
 def strict(tmp_path_factory):
     directory = tmp_path_factory.mktemp("strict")
-    (directory / "keys").write_text(write_key(new_key()))
-    settings = {"GOSSIP_CLUSTER_KEYS_FILE": str(directory / "keys")}
+    settings = with_key(directory)
     with NodeProcess(free_port(), directory / "node", settings=settings) as node:
         yield node
 

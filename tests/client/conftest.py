@@ -10,7 +10,8 @@ import pytest
 from gossipnode.client import AsyncClient, Client
 from tests.client.servers import Server, serving
 from tests.support.cluster import Cluster
-from tests.support.shared_node import node
+from tests.support.node_process import NodeProcess
+from tests.support.shared_node import node, url
 
 __all__ = ["node"]
 
@@ -58,6 +59,11 @@ def connect(request: pytest.FixtureRequest) -> Iterator[Connect]:
             return client
 
         yield make
+
+
+@pytest.fixture
+def client(connect: Connect, node: NodeProcess) -> Client:
+    return connect(url(node))
 
 
 @pytest.fixture(scope="module")

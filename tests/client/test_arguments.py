@@ -23,11 +23,6 @@ def string_enum(text):
 
 
 @pytest.fixture
-def client(connect, node):
-    return connect(url(node))
-
-
-@pytest.fixture
 def unreachable():
     """The URL of a port that refuses connections."""
     with socket.socket() as reserved:

@@ -24,11 +24,6 @@ from tests.support.node_process import NodeProcess
 from tests.support.shared_node import url
 
 
-@pytest.fixture
-def client(connect: Connect, node: NodeProcess) -> Client:
-    return connect(url(node))
-
-
 def test_batch_is_atomic(client: Client) -> None:
     null, short, nothing = client.batch(
         [Write("all/a", None), Write("all/b", 2, ttl=600), Write("all/none", delete=True)]

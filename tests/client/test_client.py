@@ -23,11 +23,6 @@ from tests.support.node_process import NodeProcess
 from tests.support.shared_node import url
 
 
-@pytest.fixture
-def client(connect: Connect, node: NodeProcess) -> Client:
-    return connect(url(node))
-
-
 @pytest.mark.parametrize(
     "value", [None, False, 0, "", "text", 1.5, [1, [2]], {"a": {"b": None}}, "\x1b[31m ü 𝄞"]
 )

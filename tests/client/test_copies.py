@@ -84,12 +84,8 @@ def test_replication_timeout_raises_unconfirmed_without_trying_another_node(
             WRITES[kind](client, key, 2)
         assert (raised.value.copies, first.client.data(key)) == (1, result_of(kind, key))
 
-    second.pause()
-    try:
-        with ThreadPoolExecutor(len(WRITES)) as threads:
-            list(threads.map(write, WRITES, clients, keys))
-    finally:
-        second.resume()
+    with second.paused(), ThreadPoolExecutor(len(WRITES)) as threads:
+        list(threads.map(write, WRITES, clients, keys))
     cluster.wait_whole()
 
 

@@ -10,6 +10,7 @@ from asgiref.sync import async_to_sync
 
 from gossipnode.client import AsyncClient, BadRequest
 from tests.support.shared_node import url
+from tests.support.waiting import until
 
 
 def open_descriptors():
@@ -73,9 +74,7 @@ def test_close_reaches_loop_that_is_not_running(node):
 async def test_client_that_is_dropped_closes_sockets(node):
     before = open_descriptors()
     await AsyncClient(url(node)).get("missing")
-    async with asyncio.timeout(10):
-        while open_descriptors() > before:
-            await asyncio.sleep(0.01)
+    await until(lambda: open_descriptors() <= before, 10)
     assert open_descriptors() <= before
 
 

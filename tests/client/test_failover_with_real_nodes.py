@@ -83,15 +83,11 @@ def test_write_to_frozen_node_is_not_retried_and_next_write_fails_over(
     cluster: Cluster,
 ) -> None:
     first, second, _ = cluster
-    with Client([url(first), url(second)], timeout=1) as client:
-        first.pause()
-        try:
-            with pytest.raises(AnswerLost):
-                client.set("lost", 1)
-            client.set("next", 1)
-            assert client.get("lost") is None
-        finally:
-            first.resume()
+    with Client([url(first), url(second)], timeout=1) as client, first.paused():
+        with pytest.raises(AnswerLost):
+            client.set("lost", 1)
+        client.set("next", 1)
+        assert client.get("lost") is None
 
 
 def test_unreachable_error_lists_every_url(connect: Connect) -> None:

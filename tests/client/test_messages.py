@@ -124,15 +124,12 @@ def test_listener_fails_over_from_frozen_node_but_sender_does_not_resend_message
     frozen, well = cluster
     urls = list(map(url, cluster))
     moving, witness = connect(urls).listen("frozen"), connect(urls[1]).listen("frozen")
-    frozen.pause()
-    try:
+    with frozen.paused():
         with pytest.raises(AnswerLost, match="the message may have been sent"):
             connect(urls, timeout=0.3).send("frozen", "once")
         assert next(moving) == Gap()
         connect(urls[1]).send("frozen", "next")
         assert next(moving) == next(witness) == Message(well.client.node_id(), "frozen", "next")
-    finally:
-        frozen.resume()
 
 
 def test_node_crash_makes_listeners_report_gap_and_queries_fail(cluster: Cluster) -> None:

@@ -39,8 +39,7 @@ def test_watch_misses_no_write_while_node_processes_are_killed(
                 case 3 | 5:
                     web = node.web[number % 2]
                     web.kill()
-                    web.start()
-                    web.wait_ready()
+                    web.bring_up()
                 case 7:
                     active = node.active
                     active.kill()

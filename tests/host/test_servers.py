@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from gossip.conf.cluster_key import new_key, write_key
 from gossip.runtime.websocket import MESSAGE_LIMIT, UNPROVEN_LIMIT
+from tests.support.cluster import with_key
 from tests.support.frames import key_of
 from tests.support.node_client import dialed, frame
 from tests.support.node_process import SERVERS, Launch, NodeProcess
@@ -298,10 +298,7 @@ def keyed(
 ) -> Iterator[NodeProcess]:
     """A node under each server that requires a cluster key."""
     directory = tmp_path_factory.mktemp("keyed")
-    keys = directory / "keys"
-    keys.touch(0o600)
-    keys.write_text(write_key(new_key()))
-    settings = {"GOSSIP_CLUSTER_KEYS_FILE": str(keys)}
+    settings = with_key(directory)
     with NodeProcess(free_port(), directory / "n", launch=request.param, settings=settings) as node:
         yield node
 

@@ -30,14 +30,8 @@ def ours(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
     )
     second.settings["GOSSIP_BOOTSTRAP_PEERS"] = first.url
     second.settings["GOSSIP_COMPAT_NO_PUBLIC_KEY"] = "true"
-    try:
-        for node in first, second:
-            node.start()
-            node.wait_ready()
+    with first, second:
         yield first, second
-    finally:
-        first.kill()
-        second.kill()
 
 
 def signer(node_id: str, *seeds: NodeProcess, **changes: Any) -> Double:

@@ -21,6 +21,7 @@ from gossip.project import turns
 from gossip.project.handlers import AdminRequest
 from gossip.project.routers import AT_ONCE, LOGINS_AT_ONCE, long_path
 from tests.support.asgi import ask, scope, stays_connected
+from tests.support.waiting import until
 
 LOGIN = b"/admin/login/"
 
@@ -135,9 +136,7 @@ async def test_each_request_queue_limits_how_many_views_run_concurrently(
     for line in lines:
         line.put_nowait({"type": "http.request"})
     staying = [asyncio.create_task(ask(handler, scope("GET", path))) for _ in range(3 * at_once)]
-    async with asyncio.timeout(10):
-        while under_way < at_once:
-            await asyncio.sleep(0.001)
+    await until(lambda: under_way >= at_once, 10)
     # Disconnecting doesn't free a slot, because the request's thread keeps running.
     for line in lines:
         line.put_nowait({"type": "http.disconnect"})
@@ -201,9 +200,7 @@ async def test_stalled_user_requests_are_logged_and_do_not_block_token_clients(
         stalled = [asyncio.create_task(ask(handler, by_user)) for _ in range(AT_ONCE)]
         try:
             # The stall is logged even though no request has been refused yet.
-            async with asyncio.timeout(10):
-                while not logs:
-                    await asyncio.sleep(0.01)
+            await until(lambda: logs, 10)
             for headers in (token, token | {"cookie": "load-balancer=1"}, {}):
                 read = scope("GET", b"/gossip/data", headers=headers)
                 assert (await ask(handler, read)).status == 200

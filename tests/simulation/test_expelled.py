@@ -2,22 +2,16 @@
 members file.
 """
 
-from hashlib import sha256
-
 import msgspec
 import pytest
 
 from gossip.core.events import Event, ForgetRequested, RulesChanged
 from gossip.core.members.admission_rules import Admission, Rules
-from gossip.core.members.record import NodeKey
 from gossip.sim.cluster import Cluster
 from tests.simulation.clusters import tables
+from tests.support.frames import key_of
 
 STAYING, NEWCOMER, EXPELLED = ("n000", "n001"), "n002", "n003"
-
-
-def key_of(name: str) -> NodeKey:
-    return NodeKey(sha256(name.encode()).digest())
 
 
 def feed(cluster: Cluster, name: str, event: Event) -> None:

@@ -78,13 +78,13 @@ class Form:
             self._control(name).value = value
         return self
 
-    def check(self, name: str, *values: str, checked: bool = True) -> Self:
+    def check(self, name: str, *values: str) -> Self:
         """Select a checkbox. If several have this name, `values` says which ones to select."""
         boxes = [it for it in self.controls if it.name == name and it.kind == "checkbox"]
         chosen = [box for box in boxes if not values or box.value in values]
         assert len(chosen) == (len(values) or 1), f"{name} has {[box.value for box in boxes]}"
         for box in chosen:
-            box.checked = checked
+            box.checked = True
         return self
 
     def encode(self, button: str | None = None) -> str:
@@ -189,9 +189,9 @@ def read_form(response: Any, having: str | None = None) -> Form:
     return found[0]
 
 
-def open_form(client: Client, url: str, having: str | None = None) -> Form:
-    """Request a page and return its form. See `read_form()` for `having`."""
-    return read_form(client.get(url, follow=True), having)
+def open_form(client: Client, url: str) -> Form:
+    """Request a page and return its form."""
+    return read_form(client.get(url, follow=True))
 
 
 def link(response: Any, text: str) -> str | None:

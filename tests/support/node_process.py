@@ -263,6 +263,15 @@ class NodeProcess(Startable):
         """Continue a paused process (SIGCONT)."""
         self._running.send_signal(signal.SIGCONT)
 
+    @contextmanager
+    def paused(self) -> Iterator[None]:
+        """Pause the process during the block."""
+        try:
+            self.pause()
+            yield
+        finally:
+            self.resume()
+
     def kill(self) -> None:
         """Kill the process, if it runs, like a crash (SIGKILL)."""
         self._end(signal.SIGKILL)
@@ -336,3 +345,12 @@ def started(*nodes: NodeProcess) -> Iterator[None]:
     finally:
         for node in nodes:
             node.kill()
+
+
+def has_ended(process: int) -> bool:
+    # Read the file without checking that it exists, because the process can be reaped at any time.
+    try:
+        stat = Path(f"/proc/{process}/stat").read_text()
+    except (FileNotFoundError, ProcessLookupError):
+        return True
+    return stat.rpartition(")")[2].split()[0] == "Z"

@@ -12,7 +12,6 @@ from tests.support.core_harness import Subject, dials, notices, pushed
 from tests.support.frames import endpoint, heartbeat, legacy_join
 from tests.support.legacy_state import STATE, counting, fetches, keys, known, state
 
-BOOT_STATE = "http://boot.example:3001/gossip/state"
 NOT_FOUND = Fetched(STATE, None, "status 404")
 
 

@@ -18,8 +18,8 @@ from gossip.host.redis import server as redis_server
 from gossip.host.redis.client import open_redis
 from gossip.host.redis.server import SOCKET, local_redis, socket_url
 from gossip.utils.unix_sockets import LONGEST_PATH
-from tests.support.node_process import suspend
-from tests.support.waiting import eventually
+from tests.support.node_process import has_ended, suspend
+from tests.support.waiting import eventually, until
 
 
 @pytest.fixture
@@ -117,19 +117,10 @@ async def test_stale_socket_of_crashed_local_redis_does_not_block_restart(data_d
     async with local_redis(data_dir):
         process = await pid(data_dir)
         os.kill(process, signal.SIGKILL)
-        eventually(lambda: _has_ended(process))
+        eventually(lambda: has_ended(process))
         assert (data_dir / SOCKET).exists()
         async with local_redis(data_dir):
             assert await pid(data_dir) != process
-
-
-def _has_ended(process: int) -> bool:
-    # Read the file without checking that it exists, because the process can be reaped at any time.
-    try:
-        stat = Path(f"/proc/{process}/stat").read_text()
-    except (FileNotFoundError, ProcessLookupError):
-        return True
-    return stat.rpartition(")")[2].split()[0] == "Z"
 
 
 async def test_data_directory_too_long_for_socket_path_is_rejected(tmp_path: Path) -> None:
@@ -180,9 +171,7 @@ async def test_cancelled_start_leaves_no_server_running(
             pass
 
     starting = asyncio.create_task(start())
-    async with asyncio.timeout(5):
-        while not (started.exists() and started.read_text().strip()):
-            await asyncio.sleep(0.01)
+    await until(lambda: started.exists() and started.read_text().strip(), 5)
     starting.cancel()
     await asyncio.wait((starting,))
     assert starting.cancelled()

@@ -82,15 +82,11 @@ def test_write_waiting_for_replication_returns_504_with_copy_count_when_node_sto
     cluster: Cluster,
 ) -> None:
     writer, peer, frozen = cluster
-    frozen.pause()
-    try:
-        with ThreadPoolExecutor(1) as thread:
-            waiting = thread.submit(put, writer.client, "stopped", 1, 3)
-            eventually(lambda: peer.client.read("stopped").status == 200)
-            assert writer.stop() == 0
-            answer = waiting.result()
-    finally:
-        frozen.resume()
+    with frozen.paused(), ThreadPoolExecutor(1) as thread:
+        waiting = thread.submit(put, writer.client, "stopped", 1, 3)
+        eventually(lambda: peer.client.read("stopped").status == 200)
+        assert writer.stop() == 0
+        answer = waiting.result()
     assert (answer.status, answer.json["copies"]) == (504, 2)
 
 
@@ -99,10 +95,7 @@ def test_web_process_forwards_copies_option_and_timeout_response(mixed: Mixed) -
     web, frozen = mixed.scaled.clients[0], mixed.embedded[0]
     assert put(web, "web", 1, "all").json["copies"] == 3
     assert {client.read("web").json["data"] for client in mixed.clients} == {1}
-    frozen.pause()
-    try:
+    with frozen.paused():
         late = put(web, "web", 2, 3)
-    finally:
-        frozen.resume()
     assert (late.status, late.json["success"], late.json["copies"]) == (504, False, 2)
     eventually(lambda: frozen.client.read("web").json["data"] == 2)

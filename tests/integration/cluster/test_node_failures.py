@@ -30,14 +30,11 @@ def test_peers_suspect_frozen_node_despite_open_connections(cluster: Cluster) ->
     victim, *others = cluster.nodes
     victim_id = victim.client.node_id()
     refuted = victim.client.stats()["refutations"]
-    try:
-        victim.pause()
+    with victim.paused():
         # The peers must notice long before the 30-second suspicion timeout, while the connections
         # are still open.
         for other in others:
             _sees(other.client, victim_id, "suspected")
-    finally:
-        victim.resume()
     for other in others:
         _sees(other.client, victim_id, "active")
     # The frozen node must not count its own pause as failed probes of its peers.
@@ -57,8 +54,7 @@ def test_node_restarted_with_empty_disk_downloads_all_data(cluster: Cluster) -> 
     victim.forget()
     other.client.set("restart/meanwhile", "written")
 
-    victim.start()
-    victim.wait_ready()
+    victim.bring_up()
     after = cluster.wait_equal()
     assert after.keys() == before.keys() | {"restart/meanwhile"}
     assert {key: after[key] for key in before} == before

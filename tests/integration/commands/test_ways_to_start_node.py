@@ -23,8 +23,7 @@ def test_node_joins_replicates_stops_and_rejoins_with_every_launch_method(
     left.warm = right.warm = False
     del left.settings["GOSSIP_BOOTSTRAP_PEERS"]
     try:
-        left.start()
-        left.wait_ready()
+        left.bring_up()
         # Some servers start the application only on the first request. Don't send this node any
         # request yet, to check that it connects to its peer without one.
         right.start()
@@ -37,8 +36,7 @@ def test_node_joins_replicates_stops_and_rejoins_with_every_launch_method(
         assert left.stop(within=5) == EXIT_CODES[launch]
         eventually(lambda: right.client.statuses().get(left_id) == "inactive")
 
-        left.start()
-        left.wait_ready()
+        left.bring_up()
         assert left.client.node_id() == left_id
         assert left.client.read("key").json["data"] == launch.value
         cluster.wait_whole()

@@ -120,8 +120,7 @@ def test_requests_succeed_while_one_web_process_is_down(
     for number in range(20):
         client.set(f"away/{number}", number)
         assert client.read(f"away/{number}").status == 200
-    process.start()
-    process.wait_ready()
+    process.bring_up()
 
 
 @pytest.mark.full

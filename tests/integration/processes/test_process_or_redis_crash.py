@@ -103,8 +103,7 @@ def test_a_rolling_restart_of_web_processes_fails_no_request(mixed: Mixed) -> No
     ):
         for process in mixed.scaled.web:
             assert process.stop() == 0
-            process.start()
-            process.wait_ready()
+            process.bring_up()
             load.wait_for_more()
     assert (load.ledger.refused, load.ledger.unanswered) == (0, 0)
 

@@ -147,8 +147,7 @@ def test_running_cluster_enables_and_rotates_keys_and_expels_member(tmp_path: Pa
                     node.settings["GOSSIP_ADMISSION"] = mode
                     traffic.clients = [each.client for each in nodes if each is not node]
                     assert node.stop() == 0
-                    node.start()
-                    node.wait_ready()
+                    node.bring_up()
                     wait_together(nodes)
             traffic.clients = cluster.clients
             change(nodes, first, second)

@@ -24,7 +24,7 @@ from tests.support.example_site import Instance, Server
 from tests.support.manual import text_of
 from tests.support.network_fault_proxy import Network, Trouble
 from tests.support.node_client import dialed
-from tests.support.node_process import NodeProcess, started
+from tests.support.node_process import NodeProcess, has_ended, started
 from tests.support.ports import free_port
 from tests.support.raw_sockets import get, opened, read_to_end
 from tests.support.temporary_projects import append_to_files
@@ -83,12 +83,6 @@ def typed(server: str) -> str:
     return line
 
 
-def is_alive(pid: int) -> bool:
-    with suppress(FileNotFoundError, ProcessLookupError):
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
-    return False
-
-
 class Program(Instance):
     """A server command from the manual, run in a copy of the example project."""
 
@@ -133,7 +127,8 @@ class Site:
 
     def workers(self) -> set[int]:
         """Return the IDs of the running processes that have loaded the site."""
-        return {pid for file in self._shop.glob("shop/*.pid") if is_alive(pid := int(file.stem))}
+        pids = (int(file.stem) for file in self._shop.glob("shop/*.pid"))
+        return {pid for pid in pids if not has_ended(pid)}
 
     def engine(self) -> int:
         """Return the ID of the process that runs the node's engine."""

@@ -115,7 +115,7 @@ def test_separate_project_database_survives_deletion_of_node_data_directory(tmp_
 
 
 def test_documented_procedure_restores_rows_from_backup_after_disk_loss(tmp_path):
-    section = text_of("docs/operating/backup.md").partition("### Your users and tables")[2]
+    section = text_of(GUIDE).partition("## Recover your users and tables")[2]
     procedure = re.search(r"```shell\n(.*?)```", section, re.DOTALL)[1]
     with NodeProcess(free_port(), tmp_path / "peer") as peer:
         shop = filled(Shop(tmp_path / "shop", GOSSIP_BOOTSTRAP_PEERS=peer.url))

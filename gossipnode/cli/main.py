@@ -98,8 +98,8 @@ def _usage_error(error: "typer.TyperException") -> str:
         advice = "Run `gossipnode --help` to see the commands, such as `get` and `set`."
     elif line.startswith("Got unexpected extra argument"):
         advice = f"Put quotes around an argument that contains spaces, or see `{command} --help`."
-    elif "should be a valid number" in line:
-        # Every option that accepts a float is a duration.
+    elif "should be a valid number" in line or "is not a valid float" in line:
+        # Every option that accepts a float is a duration. Typer 0.27 uses the second wording.
         advice = "Give a number of seconds without a unit, such as 300 for five minutes."
     elif "should be a valid integer" in line and cause and hasattr(cause, "errors"):
         # Typer's message omits the value, but the Pydantic error that caused it has the value.

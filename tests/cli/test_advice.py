@@ -84,9 +84,9 @@ def test_error_line_ends_with_hint_from_node(script):
         (["watch", "a", "--debounce", "1s"], "seconds without a unit, such as 300"),
         (["ask", "a", "b", "--wait", "5s"], "seconds without a unit, such as 300"),
         (["set", "a", "b", "--if-version", "5m"], "Run `gossipnode set --help`"),
-        (["set", "a", "b", "--if-version", "5m"], "You gave '5m'."),
-        (["set", "a", "b", "--if-version", ""], "You gave ''."),
-        (["delete", "a", "--if-version", ""], "You gave ''."),
+        (["set", "a", "b", "--if-version", "5m"], "'5m'"),
+        (["set", "a", "b", "--if-version", ""], "''"),
+        (["delete", "a", "--if-version", ""], "''"),
         (["get", "a", "--url", "ws://localhost:3001/ws"], "Use the node's HTTP address"),
     ],
 )

@@ -1,5 +1,6 @@
 """The errors for common mistakes with a client name the cause and the remedy."""
 
+import sys
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 
 import httpx
@@ -43,10 +44,14 @@ def test_html_404_says_to_include_node_urls(read):
 
 
 async def test_wrong_with_statement_names_alternatives(server):
+    use_async, use_sync = r"`async with AsyncClient.*use Client", "Use AsyncClient"
+    if sys.version_info >= (3, 14):
+        # Python looks up the exit method first, and suggests the other statement by itself.
+        use_async, use_sync = "Did you mean to use 'async with'", "Did you mean to use 'with'"
     async with AsyncClient(server.url) as async_client:
-        with pytest.raises(TypeError, match=r"`async with AsyncClient.*use Client"), async_client:
+        with pytest.raises(TypeError, match=use_async), async_client:
             pass
-    with Client(server.url) as client, pytest.raises(TypeError, match="Use AsyncClient"):
+    with Client(server.url) as client, pytest.raises(TypeError, match=use_sync):
         async with client:
             pass
 

@@ -73,9 +73,9 @@ HINTS: Final = {
         "The recipient can't receive messages. Run `gossipnode members` to check its ID and status."
     ),
     "member-running": (
-        "A running member can't be forgotten, and a node can't forget itself. Stop the member, and"
-        " it normally leaves the cluster by itself. If another node lists it as lost afterwards,"
-        " ask that node to forget it."
+        "A running member can't be forgotten, and a node can't forget itself. Stop the member"
+        " first. If it won't return, ask another node to forget it, so that it isn't reported as"
+        " absent or lost."
     ),
     "condition": (
         "The key doesn't have the version that you expected. Read it again, and retry with its"

@@ -15,8 +15,8 @@ pytestmark = pytest.mark.full
 def as_in_the_manual(port: int) -> str:
     blocks = code_blocks(text_of("docs/operating/monitor.md"), "yaml")
     [block] = [each for each in blocks if "http_sd_configs" in each]
-    block = block.replace("node1.example:3001", f"localhost:{port}").replace("30s", "1s")
-    return f"global: {{scrape_interval: 1s}}\n{block}"
+    block = block.replace("node1.example:3001", f"localhost:{port}")
+    return block.replace("30s", "1s").replace("10s", "1s")
 
 
 def test_prometheus_discovers_all_nodes_and_keeps_dead_node_as_target(tmp_path: Path) -> None:

@@ -101,7 +101,7 @@ async def test_hint_says_when_disk_is_full(
             "value itself",
         ),
         ("GET /ws", {}, "Clients use the paths under /gossip/"),
-        ("DELETE /gossip/peers/0xme", {}, "ask that node to forget it"),
+        ("DELETE /gossip/peers/0xme", {}, "ask another node to forget it"),
         ("POST /gossip/data", {"json": {"key": "k", "value": 1, "ttl": "60s"}}, "of seconds"),
         ("GET /gossip/data", {"headers": {"Host": "other.example:3001"}}, "without the port"),
     ],

@@ -14,8 +14,7 @@ from websockets.http11 import Request, Response
 from gossip.core.effects import Dial
 from gossip.core.members.admission_rules import Admission
 from gossip.runtime.interfaces import DialRefused
-from gossip.runtime.websocket import MESSAGE_LIMIT, UNPROVEN_LIMIT
-from gossip.transport import client
+from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT, UNPROVEN_LIMIT
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.resolver import Resolver
 from tests.support.fake_hub import Link, Listening
@@ -282,26 +281,32 @@ async def test_dialer_does_not_connect_to_forbidden_address() -> None:
     assert asked == []
 
 
-@pytest.mark.parametrize("talks", [True, False])
 async def test_missing_pongs_close_connection_unless_peer_is_sending_data(
-    monkeypatch: pytest.MonkeyPatch, talks: bool
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(client, "PING_INTERVAL", 0.1)
-    monkeypatch.setattr(client, "PING_TIMEOUT", 0.4)
-    over = asyncio.Event()
+    # Move the clock forward instead of shortening the timeouts. The peer runs in this process, so
+    # any pause of the process would silence the peer for longer than a short timeout allows.
+    loop, skipped = asyncio.get_running_loop(), 0.0
+    clock = loop.time
+    monkeypatch.setattr(loop, "time", lambda: clock() + skipped)
+    limit = PING_INTERVAL + PING_TIMEOUT
+    accepted: asyncio.Future[ServerConnection] = loop.create_future()
 
-    async def deaf(connection: ServerConnection) -> None:
+    async def ignore_pings(connection: ServerConnection) -> None:
         connection.transport.pause_reading()
-        while not over.is_set():
-            if talks:
-                await connection.send("more")
-            # Simulate a slow network.
-            await asyncio.sleep(0.02)
-        connection.transport.abort()
+        accepted.set_result(connection)
+        await connection.wait_closed()
 
-    async with peer(deaf) as port, dialed(port) as (link, serving):
+    async with peer(ignore_pings, ping_interval=None) as port, dialed(port) as (link, serving):
+        connection = await accepted
         try:
-            await until(lambda: serving.done() or len(link.frames) >= 50)
-            assert serving.done() is not talks
+            for _ in range(12):
+                skipped += limit / 4
+                link.frames.clear()
+                await connection.send("more")
+                await until(lambda: link.frames or serving.done())
+                assert not serving.done()
+            skipped += limit
+            await until(serving.done)
         finally:
-            over.set()
+            connection.transport.abort()

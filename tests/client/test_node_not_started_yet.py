@@ -1,5 +1,6 @@
 """Tests watches, waits and listeners that are opened before their node has started."""
 
+import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -36,6 +37,7 @@ def test_streams_wait_for_node_to_open_port(
         with node:
             node.client.set("k", 1)
             assert all(each.result(30) for each in begun)
+    assert caplog.text.count("for the node to start") == len(STREAMS)
 
 
 @pytest.mark.full
@@ -71,6 +73,10 @@ def test_on_synced_waits_until_new_node_has_caught_up(
 def test_stream_raises_unreachable_after_startup_timeout(
     connect: Connect, name: str, seconds: float, caplog: pytest.LogCaptureFixture
 ) -> None:
+    began = time.monotonic()
     with pytest.raises(Unreachable):
         STREAMS[name](connect(f"http://127.0.0.1:{CLOSED}", retries=0, startup_timeout=seconds))
-    assert caplog.text.count("for the node to start") == bool(seconds)
+    assert time.monotonic() - began >= seconds
+    # On a busy machine, the first attempt can use up the whole timeout. The client then raises the
+    # error without announcing a wait.
+    assert caplog.text.count("for the node to start") <= bool(seconds)

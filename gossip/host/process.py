@@ -39,8 +39,8 @@ into the spare file descriptors.
 OTHERS: Final = Limits().links + WATCHERS + 52
 """File descriptors to reserve in addition to those for accepted sockets.
 
-They are for outgoing connections to peers, sockets that carry watch events between the node's
-processes, and about 30 files.
+They are for outgoing connections to peers, sockets that forward the connections of peers to the
+worker, and about 30 files.
 """
 LISTENER_POLL: Final = 0.25
 """Seconds between checks of whether the server's listening socket is still open."""

@@ -201,8 +201,8 @@ class Runner:
             # its process does, and `gossip.services` must then be able to find a node elsewhere.
             registry.claim()
         if not self._role.is_guest:
-            # Raise the file descriptor limit, even under `rungossip --no-web`. That process needs a
-            # socket for each watcher in the node's web processes.
+            # Raise the file descriptor limit, even under `rungossip --no-web`. The worker's limit
+            # determines how many peers, watchers and listeners the whole node can have.
             process.raise_limit()
             announcing.announce_start(self._settings, self._role)
         if not self._settings.embedded and (unread := unread_dotenv(os.environ, Path.cwd())):

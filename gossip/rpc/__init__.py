@@ -14,6 +14,7 @@ Redis (see `gossip.host.redis.addresses`).
 |---|---|
 | `protocol`, `client`, `server` | requests and responses, and both ends of a connection |
 | `remote`, `subscriptions` | the proxy for the node, and its watchers and listeners |
+| `shared_streams` | carries those watchers and listeners on one connection |
 | `forwarding` | forwards the connections of peers to the worker |
 | `read_cache` | caches entries in processes on the worker's machine, without delaying writes |
 | `database_reads`, `snapshot` | provide entries and cluster status while there is no worker |

@@ -20,6 +20,7 @@ from gossip.core.stats import Overview
 from gossip.rpc import protocol
 from gossip.rpc.protocol import Method, P, SendBuffer, Stream, T, Worker, lag_tolerant_timeout
 from gossip.rpc.server import Address, authorization
+from gossip.rpc.shared_streams import Receiver
 from gossip.rpc.snapshot import members_outdated
 from gossip.runtime.tasks import Tasks, cancel
 from gossip.runtime.timers import instant
@@ -170,9 +171,9 @@ class RpcClient:
         return result
 
     async def stream(
-        self, within: float | None, method: Stream[P, T], *arguments: P.args, **hints: P.kwargs
+        self, within: float, method: Stream[P, T], *arguments: P.args, **hints: P.kwargs
     ) -> AsyncGenerator[T, None]:
-        """Call a streaming method in the worker, and yield its items.
+        """Request a listing from the worker on a new connection, and yield its items.
 
         Raises `Unavailable` if the worker is lost, or if an item takes more than `within` seconds.
         """
@@ -183,8 +184,7 @@ class RpcClient:
             while True:
                 async with lag_tolerant_timeout(within):
                     response = protocol.decode_response(await connection.recv(decode=False))
-                if method is Worker.entries:
-                    self.partial = response.partial
+                self.partial = response.partial
                 if (item := protocol.result_of(method, self._result(response))) is None:
                     return
                 yield item
@@ -194,6 +194,20 @@ class RpcClient:
             raise Unavailable("the worker was lost") from error
         finally:
             protocol.abort(connection)
+
+    async def subscribe(
+        self, request: protocol.RpcRequest, receive: Callable[[Any], None]
+    ) -> Callable[[], None]:
+        """Start a stream on the shared connection, and return a function that unsubscribes.
+
+        `receive` is called with each result, and with the `GossipError` that ends the stream. It
+        must not modify a result, because other subscribers may receive the same object. Unsubscribe
+        exactly once, even after an error.
+        """
+        session = await self._wait_for_session()
+        if session.receiver is None or session.receiver.closed:
+            session.receiver = Receiver(self.connect, self._result, self._tasks)
+        return session.receiver.subscribe(request, receive)
 
     async def connect(self, path: str) -> ClientConnection:
         """Open a connection to a path on the worker, such as `protocol.STREAM`.
@@ -376,6 +390,8 @@ class _Session:
         self._pending: dict[int, tuple[str, asyncio.Future[protocol.RpcResponse]]] = {}
         self._reader = asyncio.create_task(self._read(), name="answers")
         self.closed_gracefully = False
+        self.receiver: Receiver | None = None
+        """The connection for new subscriptions. That of an earlier session may be dead."""
 
     async def request(
         self, method: Callable[..., object], arguments: tuple[object, ...], **hints: object
@@ -435,7 +451,7 @@ async def _open_connection(address: Address, path: str) -> ClientConnection:
         "max_size": None,
         # `max_queue` counts messages, not bytes, and stream messages can be large. Buffer only one,
         # so that a slow reader's backlog stays in the worker.
-        "max_queue": 1 if path == protocol.STREAM else 16,
+        "max_queue": 1 if path in {protocol.STREAM, protocol.SUBSCRIPTIONS} else 16,
         "open_timeout": None,
         "close_timeout": CONNECT_WITHIN,
         "ping_interval": PING_INTERVAL,

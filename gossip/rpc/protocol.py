@@ -7,8 +7,8 @@ ignore. Hints are sent separately from the other arguments, so a method can gain
 breaking calls between processes that run different releases.
 
 A client opens one connection for all its calls, on which requests and responses are sent in
-groups. It opens a separate connection for each stream, so that a slow reader delays only itself,
-and one for each peer whose frames it forwards.
+groups, and one for all its watchers and listeners. It opens a separate connection for each listing,
+so that a slow reader delays only itself, and one for each peer whose frames it forwards.
 """
 
 import asyncio
@@ -56,6 +56,9 @@ from gossip.runtime.watch import Change, ChangeFilter, WatchEnded, WatchRefused
 
 CALLS: Final = "/calls"
 STREAM: Final = "/stream"
+"""The path for one listing of entries."""
+SUBSCRIPTIONS: Final = "/subscriptions"
+"""The path for all watchers and listeners of a process. See `gossip.rpc.shared_streams`."""
 TAGS: Final = "/tags"
 """The path for replicating the node's tags. See `gossip.rpc.tag_follower`."""
 SETTINGS: Final = "/settings"
@@ -87,14 +90,13 @@ stays far below the RPC server's limit of 16 MiB.
 _TICK: Final = 0.05
 
 
-class ChangeBatch(msgspec.Struct, frozen=True, array_like=True):
-    """Changes for a watcher. The first batch is empty, and confirms that the watch has started."""
+class WatchStarted(msgspec.Struct, frozen=True):
+    """The worker's confirmation that a watch has started."""
 
     start: str
     """The ID of the position in the worker's change feed at which this watch started."""
     resumed: bool
     """Whether the watch continues from the requested ID without missing any changes."""
-    changes: list[Change]
 
 
 class Worker(NodeInterface, Protocol):
@@ -108,8 +110,10 @@ class Worker(NodeInterface, Protocol):
     ) -> tuple[list[Entry], bool]:
         """Return the first chunk of `entries`, and whether corrupt keys may be missing."""
 
-    def changes(self, interest: ChangeFilter, after: str | None) -> AsyncIterator[ChangeBatch]:
-        """Stream the changes that match `interest`. See `NodeInterface.watch`."""
+    def changes(
+        self, interest: ChangeFilter, after: str | None
+    ) -> AsyncIterator[WatchStarted | list[Change]]:
+        """Stream a confirmation, and then the matching changes. See `NodeInterface.watch`."""
 
     def messages(self, topics: Topics) -> AsyncIterator[list[Message | Gap]]:
         """Stream the messages for these topics. An initial empty list confirms the subscription."""
@@ -298,7 +302,7 @@ def abort(connection: Connection) -> None:
 
 
 @asynccontextmanager
-async def lag_tolerant_timeout(seconds: float | None) -> AsyncIterator[None]:
+async def lag_tolerant_timeout(seconds: float) -> AsyncIterator[None]:
     """A timeout that doesn't count the time for which this process's event loop is overloaded.
 
     Time is counted in steps of 50 ms, and a step that runs late still counts as 50 ms.
@@ -307,9 +311,6 @@ async def lag_tolerant_timeout(seconds: float | None) -> AsyncIterator[None]:
     take seconds, so an ordinary timeout would expire although the other process responded
     immediately.
     """
-    if seconds is None:
-        yield
-        return
     loop = asyncio.get_running_loop()
     timer: asyncio.TimerHandle
 

@@ -25,11 +25,12 @@ from gossip.core.errors import ConfigurationError, GossipError, Unavailable, Wri
 from gossip.core.replica.entries import Entry
 from gossip.rpc import protocol, settings_check, tag_follower
 from gossip.rpc.protocol import SendBuffer
+from gossip.rpc.shared_streams import Sender
 from gossip.runtime.change_counters import ChangeCounters, Location
 from gossip.runtime.interfaces import Hub, NodeInterface
 from gossip.runtime.listeners import Gap, Message, Topics
 from gossip.runtime.shared_tags import SharedTags
-from gossip.runtime.tasks import Tasks, cancel
+from gossip.runtime.tasks import Tasks
 from gossip.runtime.watch import Change, ChangeFilter
 from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT
 from gossip.transport.client import SocketWire, read_loop
@@ -50,8 +51,7 @@ _library_log.setLevel(logging.WARNING)
 _OPTIONS: Final[dict[str, Any]] = {
     "logger": _library_log,
     "compression": None,
-    # Allow many pending connections, because the watchers of all other processes may reconnect at
-    # the same time.
+    # Allow many pending connections, because all forwarded peers may reconnect at the same time.
     "backlog": 1_024,
     "max_size": MESSAGE_LIMIT,
     "ping_interval": PING_INTERVAL,
@@ -141,6 +141,7 @@ class RpcServer:
         self._handlers: dict[str, Callable[[ServerConnection], Awaitable[None]]] = {
             protocol.CALLS: self._serve_calls,
             protocol.STREAM: self._serve_stream,
+            protocol.SUBSCRIPTIONS: self._serve_subscriptions,
             protocol.PEER: partial(self._serve_peer, local=False),
             protocol.LOCAL_PEER: partial(self._serve_peer, local=True),
             protocol.PEER + protocol.BY_TLS: partial(self._serve_peer, local=False, tls=True),
@@ -203,6 +204,8 @@ class RpcServer:
 
         The connections of peers stay open. The engine closes them after sending its last frames.
         """
+        # Let subscriptions that have just ended queue their last items and their reason for ending.
+        await asyncio.sleep(0)
         await self._call_tasks.ended(STOP_WITHIN)
         await self._call_tasks.stop()
         if self._server is not None:
@@ -306,40 +309,30 @@ class RpcServer:
 
     # Streams
 
-    async def _serve_stream(self, connection: ServerConnection) -> None:
-        request = protocol.decode_request(await connection.recv(decode=False))
+    async def _begin(self, request: protocol.RpcRequest) -> AsyncGenerator[object, None]:
+        await self._check()
         stream = self._streams[request.method]
-        items = stream(*protocol.arguments_of(request), **protocol.hints_of(request))
-        sending = asyncio.create_task(
-            self._send(connection, items, listing=request.method == "entries")
-        )
-        # Also wait for the client to disconnect. Otherwise, we would notice only when sending the
-        # next change, which may be hours away.
-        closed = asyncio.create_task(connection.wait_closed())
-        try:
-            await asyncio.wait((sending, closed), return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            await cancel(sending, closed)
+        return stream(*protocol.arguments_of(request), **protocol.hints_of(request))
 
-    async def _send(
-        self, connection: ServerConnection, items: AsyncGenerator[object, None], *, listing: bool
-    ) -> None:
+    async def _serve_subscriptions(self, connection: ServerConnection) -> None:
+        await Sender(connection, self._node, self._begin, self._call_tasks).serve()
+
+    async def _serve_stream(self, connection: ServerConnection) -> None:
         """Send all items and then an end marker, which shows that the stream wasn't cut short."""
+        request = protocol.decode_request(await connection.recv(decode=False))
         node = self._node
-        with suppress(ConnectionClosed):
-            try:
-                await self._check()
-                async with aclosing(items):
+        try:
+            async with aclosing(await self._begin(request)) as items:
+                item = await anext(items, None)
+                omits = node.partial
+                while item is not None:
+                    response = protocol.result_response(0, item, node.stale, omits)
+                    await connection.send(protocol.encode(response))
                     item = await anext(items, None)
-                    omits = listing and node.partial
-                    while item is not None:
-                        response = protocol.result_response(0, item, node.stale, omits)
-                        await connection.send(protocol.encode(response))
-                        item = await anext(items, None)
-                end = protocol.result_response(0, None, node.stale, omits)
-            except GossipError as error:
-                end = protocol.error_response(0, error, node.stale)
-            await connection.send(protocol.encode(end))
+            end = protocol.result_response(0, None, node.stale, omits)
+        except GossipError as error:
+            end = protocol.error_response(0, error, node.stale)
+        await connection.send(protocol.encode(end))
 
     async def _entries(
         self, prefix: str, after: str, *, live: bool = False
@@ -349,13 +342,12 @@ class RpcServer:
 
     async def _changes(
         self, interest: ChangeFilter, after: str | None
-    ) -> AsyncGenerator[protocol.ChangeBatch, None]:
+    ) -> AsyncGenerator[protocol.WatchStarted | list[Change], None]:
         watch = await self._node.watch(interest, after, asyncio.get_running_loop())
         try:
-            changes: list[Change] = []
+            yield protocol.WatchStarted(watch.start, watch.resumed)
             while True:
-                yield protocol.ChangeBatch(watch.start, watch.resumed, changes)
-                changes = await watch.batch()
+                yield await watch.batch()
         finally:
             watch.close()
 

@@ -1,18 +1,19 @@
 """Relays key changes and messages from the worker to watchers and listeners in another process.
 
-Each subscription has its own connection to the worker.
+The subscriptions share one connection to the worker. See `gossip.rpc.shared_streams`.
 """
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Hashable
-from contextlib import aclosing
-from typing import Generic, TypeVar
+from collections.abc import Callable, Hashable
+from functools import partial
+from typing import Any, Generic
 from weakref import WeakValueDictionary
 
 import msgspec
 
 from gossip.core.client_rules import CATCH_UP_WITHIN
-from gossip.core.errors import Unavailable
+from gossip.core.errors import GossipError, Unavailable
+from gossip.rpc import protocol
 from gossip.rpc.client import RESPONSE_TIMEOUT, RpcClient
 from gossip.rpc.protocol import Worker, lag_tolerant_timeout
 from gossip.runtime import listeners
@@ -20,7 +21,6 @@ from gossip.runtime.listeners import Gap, Listener, Message, Topics
 from gossip.runtime.watch import (
     Change,
     ChangeFilter,
-    Filter,
     Subscription,
     T,
     Watch,
@@ -29,8 +29,6 @@ from gossip.runtime.watch import (
 )
 from gossip.runtime.watchers import OF_CHANGES, ReaderKind, WatchCounts, Watchers
 
-B = TypeVar("B")
-
 
 class _Subscriptions(Generic[T]):
     """Relays items from the worker to the subscribers in this process.
@@ -38,10 +36,13 @@ class _Subscriptions(Generic[T]):
     `identity` returns the same value for all copies of an item, and is used to deduplicate them.
     """
 
-    def __init__(self, kind: ReaderKind, identity: Callable[[T], Hashable]) -> None:
+    def __init__(
+        self, client: RpcClient, kind: ReaderKind, identity: Callable[[T], Hashable]
+    ) -> None:
+        self._client = client
         self._identity = identity
         self._watchers: Watchers[T] = Watchers(self._leave, kind=kind)
-        self._relays: dict[Subscription[T], asyncio.Task[None]] = {}
+        self._unsubscribe: dict[Subscription[T], Callable[[], None]] = {}
         self._beginning = 0
         self._waiting: WeakValueDictionary[Hashable, T] = WeakValueDictionary()
         """The items that subscribers still reference, so that a duplicate can reuse the object."""
@@ -67,56 +68,51 @@ class _Subscriptions(Generic[T]):
                 watch.end(WatchEnded("lost", "the worker does not answer"))
                 self._leave(watch)
 
-    async def _begin(self, interest: Filter, batches: AsyncGenerator[B, None]) -> B:
-        """Wait for the worker to confirm the subscription with a first batch, and return it."""
-        self._watchers.admit(interest, self._beginning)
+    async def _begin(
+        self, watch: Subscription[T], method: Callable[..., object], *arguments: object
+    ) -> Any:
+        """Start the stream that fills `watch`, and return the worker's confirmation."""
+        request = protocol.call(0, method, arguments)
+        if len(request.arguments) > protocol.GROUP_BYTES:
+            # The worker would respond to an oversized message by closing the shared connection.
+            raise WatchRefused("the prefix, key or change ID is too long")
+        self._watchers.admit(watch.interest, self._beginning)
+        first: asyncio.Future[object] = asyncio.get_running_loop().create_future()
         self._beginning += 1
         try:
             async with lag_tolerant_timeout(RESPONSE_TIMEOUT + CATCH_UP_WITHIN):
-                return await anext(batches)
-        except TimeoutError:
-            raise Unavailable("the worker does not answer") from None
-        except WatchRefused as refusal:
-            self._watchers.count_refusal(interest, refusal)
+                receive = partial(self._receive, watch, first)
+                self._unsubscribe[watch] = await self._client.subscribe(request, receive)
+                if isinstance(confirmation := await first, GossipError):
+                    raise confirmation  # noqa: TRY301  # it needs the same cleanup as a timeout
+        except BaseException as error:
+            self._leave(watch)
+            if isinstance(error, TimeoutError):
+                raise Unavailable("the worker does not answer") from None
+            if isinstance(error, WatchRefused):
+                self._watchers.count_refusal(watch.interest, error)
             raise
         finally:
             self._beginning -= 1
+        if not watch.has_ended:
+            self._watchers.add(watch)
+        return confirmation
 
-    def _add(
-        self,
-        watch: Subscription[T],
-        batches: AsyncGenerator[B, None],
-        items: Callable[[B], list[T]],
-    ) -> None:
-        self._watchers.add(watch)
-        self._relays[watch] = asyncio.create_task(self._relay(watch, batches, items))
-
-    async def _relay(
-        self,
-        watch: Subscription[T],
-        batches: AsyncGenerator[B, None],
-        items: Callable[[B], list[T]],
-    ) -> None:
-        try:
-            async with aclosing(batches):
-                async for batch in batches:
-                    if not all(watch.put(self._deduplicate(item)) for item in items(batch)):
-                        self._watchers.drop(watch)
-                        return
-                    # Empty the batch so that its memory can be freed. Otherwise, we would keep it
-                    # until the next batch arrives, which may take hours.
-                    items(batch).clear()
-        except WatchEnded as ended:
-            watch.end(ended)
-        except Unavailable as error:
-            watch.end(WatchEnded("lost", f"what happened may be lost: {error}"))
-        finally:
+    def _receive(self, watch: Subscription[T], first: asyncio.Future[object], result: Any) -> None:
+        if not first.done():
+            first.set_result(result)
+        elif isinstance(result, GossipError):
+            lost = WatchEnded("lost", f"what happened may be lost: {result}")
+            watch.end(result if isinstance(result, WatchEnded) else lost)
             self._leave(watch)
+        # If the caller was just cancelled, the result may be the confirmation instead of a batch.
+        elif not (first.cancelled() or all(map(watch.put, map(self._deduplicate, result)))):
+            self._watchers.drop(watch)
 
     def _deduplicate(self, item: T) -> T:
         """Return the copy of this item that is already in memory, or else the item itself.
 
-        Each subscriber's connection delivers a separate copy, so sharing one saves memory.
+        Subscribers whose batches differ receive separate copies, so sharing one saves memory.
         """
         identity = self._identity(item)
         shared = self._waiting.get(identity)
@@ -126,16 +122,16 @@ class _Subscriptions(Generic[T]):
         return shared
 
     def _leave(self, watch: Subscription[T]) -> None:
-        if self._watchers.remove(watch):
-            self._relays.pop(watch).cancel()
+        self._watchers.remove(watch)
+        if unsubscribe := self._unsubscribe.pop(watch, None):
+            unsubscribe()
 
 
 class RemoteWatches(_Subscriptions[Change]):
     """Watches keys through the worker."""
 
     def __init__(self, client: RpcClient) -> None:
-        super().__init__(OF_CHANGES, lambda change: change.id)
-        self._client = client
+        super().__init__(client, OF_CHANGES, lambda change: change.id)
 
     async def watch(
         self, interest: ChangeFilter, after: str | None, reader: asyncio.AbstractEventLoop
@@ -144,11 +140,9 @@ class RemoteWatches(_Subscriptions[Change]):
 
         The worker buffers recent changes, so a watch can be resumed from a different process.
         """
-        batches = self._client.stream(None, Worker.changes, interest, after)
-        first = await self._begin(interest, batches)
-        missed: list[Change] | None = [] if first.resumed else None
-        watch = Watch(interest, first.start, self._leave, reader=reader, missed=missed)
-        self._add(watch, batches, lambda batch: batch.changes)
+        watch = Watch(interest, "", self._leave, reader=reader)
+        started: protocol.WatchStarted = await self._begin(watch, Worker.changes, interest, after)
+        watch.start, watch.resumed = started.start, started.resumed
         return watch
 
 
@@ -160,17 +154,14 @@ class RemoteListeners(_Subscriptions[Message | Gap]):
     """
 
     def __init__(self, client: RpcClient) -> None:
-        super().__init__(listeners.LISTENERS, msgspec.structs.astuple)
-        self._client = client
+        super().__init__(client, listeners.LISTENERS, msgspec.structs.astuple)
 
     async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
         """Subscribe to the messages that match `topics`, to be read in the event loop `reader`."""
-        batches = self._client.stream(None, Worker.messages, topics)
-        await self._begin(topics, batches)
         listener = listeners.MessageSubscription(
             topics, self._leave, reader=reader, bound=listeners.QUEUED
         )
-        self._add(listener, batches, lambda batch: batch)
+        await self._begin(listener, Worker.messages, topics)
         return listener
 
     def _deduplicate(self, item: Message | Gap) -> Message | Gap:

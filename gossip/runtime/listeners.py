@@ -24,11 +24,7 @@ QUEUED: Final = 16 * 1_048_576
 RECORD: Final = 300
 """The approximate memory overhead of a message in bytes, excluding the content of its fields."""
 LISTENERS: Final = ReaderKind("listener", descriptors=8)
-"""At most one listener is allowed for every eight file descriptors in the process's limit.
-
-A listener in a web process uses two descriptors, so listeners use at most a quarter of `ulimit -n`.
-Watchers use at most half, which leaves a quarter for everything else.
-"""
+"""At most one listener is allowed for every eight file descriptors in the process's limit."""
 LOG_EVERY: Final = 10.0
 """The minimum number of seconds between log lines about expired queries."""
 

@@ -30,8 +30,8 @@ For example, gossipnode uses an internal watcher to publish changes on the chann
 DESCRIPTORS: Final = 4
 """The process's file descriptor limit is divided by this number to limit the number of watchers.
 
-A watcher in a web process uses two descriptors, so watchers can use half of all descriptors. The
-rest remain for peers, clients and files.
+An HTTP client that watches uses one descriptor, so watchers can use a quarter of all descriptors.
+The rest remain for listeners, peers, other clients and files.
 """
 HELD: Final = 64 * 1_048_576
 """The approximate limit in bytes for the unread changes of all watchers together."""

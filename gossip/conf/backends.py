@@ -128,12 +128,12 @@ def sentinel_options(url: RedisUrl) -> dict[str, Any]:
 
 
 def _layer_host(url: RedisUrl) -> dict[str, Any]:
-    if url.path is not None:
-        return {"address": _address(url)}
     # Imported here, so that nodes without Redis don't load the Redis client.
     from gossip.conf.redis_connections import connection_class
 
-    # Don't pass `address`. In redis-py 6, a `rediss://` address would override `connection_class`.
+    # Don't pass `address`. In redis-py 6, its scheme would override `connection_class`.
+    if url.path is not None:
+        return {"path": url.path, "connection_class": connection_class(url)}
     host, port = url.hosts[0]
     where = {"master_name": url.service} if url.service else {"host": host, "port": port}
     return {**where, "connection_class": connection_class(url)}

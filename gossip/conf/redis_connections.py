@@ -1,7 +1,7 @@
 """Redis connections for the channel layer that reconnect if the server stops responding.
 
 A subscriber only waits for messages, so after a failover it would listen to the old server forever.
-These connections therefore send pings. TCP keepalive isn't enough: the kernel of a frozen server or
+TCP connections therefore send pings. TCP keepalive isn't enough: the kernel of a frozen server or
 of a proxy still responds, and redis-py before 8.2 blocks the event loop when the kernel times a
 connection out.
 """
@@ -9,16 +9,35 @@ connection out.
 from typing import Any, Final
 
 from redis import exceptions
-from redis.asyncio import Connection, SSLConnection
+from redis.asyncio import Connection, SSLConnection, UnixDomainSocketConnection
+from redis.asyncio.connection import AbstractConnection
 from redis.asyncio.sentinel import SentinelManagedConnection, SentinelManagedSSLConnection
 
 from gossip.conf.redis_url import RedisUrl
 
 SILENCE: Final = 5.0
 """Seconds of silence before a subscription pings Redis. After twice as long, it reconnects."""
+POLL_TIMEOUT: Final = 1.0
+"""Seconds that a subscription waits for a message before it polls again.
+
+channels-redis polls ten times a second, which takes 40% of the CPU time of an idle web process. A
+longer timeout delays nothing, because a poll returns as soon as a message arrives.
+"""
 
 
-class _Pinging(Connection):
+class _LongPolling(AbstractConnection):
+    async def read_response(self, *arguments: Any, **options: Any) -> Any:
+        # Only subscriptions pass a `timeout`.
+        if options.get("timeout"):
+            options["timeout"] = POLL_TIMEOUT
+        return await super().read_response(*arguments, **options)
+
+
+class _Unix(_LongPolling, UnixDomainSocketConnection):
+    pass
+
+
+class _Pinging(_LongPolling, Connection):
     _silent_for = 0.0
     """The total seconds spent in consecutive polls that returned nothing. We don't use a clock,
     because a pause of this process would then look like silence from Redis.
@@ -28,11 +47,11 @@ class _Pinging(Connection):
         before, self._silent_for = self._silent_for, 0.0
         response = await super().read_response(*arguments, **options)
         # Only subscriptions pass a `timeout`, so ordinary commands never trigger a ping.
-        if response is None and (waited := options.get("timeout")):
-            if before >= 2 * SILENCE:
+        if response is None and options.get("timeout"):
+            if before + POLL_TIMEOUT >= 2 * SILENCE:
                 # redis-py then reconnects, and subscribes again.
                 raise exceptions.ConnectionError("Redis did not answer a ping")
-            self._silent_for = before + waited
+            self._silent_for = before + POLL_TIMEOUT
             if before < SILENCE <= self._silent_for:
                 await self.send_command("PING")
         return response
@@ -50,8 +69,10 @@ class _TlsBySentinel(_Pinging, SentinelManagedSSLConnection):
     pass
 
 
-def connection_class(url: RedisUrl) -> type[Connection]:
-    """Return the redis-py connection class for a URL that uses TCP, with or without TLS."""
+def connection_class(url: RedisUrl) -> type[AbstractConnection]:
+    """Return the redis-py connection class for a URL."""
+    if url.path is not None:
+        return _Unix
     if url.service:
         return _BySentinel if url.tls is None else _TlsBySentinel
     return _Pinging if url.tls is None else _Tls

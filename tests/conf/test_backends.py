@@ -14,6 +14,7 @@ from django.core.cache import caches
 from django.core.cache.backends.locmem import LocMemCache
 from django.test import override_settings
 from django.views.debug import SafeExceptionReporterFilter
+from redis.asyncio.connection import AbstractConnection
 from redis.exceptions import RedisError
 
 from gossip.conf import NodeSettings, load
@@ -117,6 +118,7 @@ async def test_cache_and_channel_layer_work_after_sentinel_failover(tmp_path: Pa
 
 async def test_subscription_reconnects_if_redis_freezes_but_not_if_idle(tmp_path, monkeypatch):
     monkeypatch.setattr("gossip.conf.redis_connections.SILENCE", 0.5)
+    monkeypatch.setattr("gossip.conf.redis_connections.POLL_TIMEOUT", 0.1)
 
     def subscribers(server):
         # Exclude named clients, because the Sentinel has a subscription of its own.
@@ -137,6 +139,21 @@ async def test_subscription_reconnects_if_redis_freezes_but_not_if_idle(tmp_path
                 for channel in old, new:
                     await layer.send(channel, {"type": "hello"})
                     assert await layer.receive(channel) == {"type": "hello"}
+
+
+@pytest.mark.parametrize("url", ["url", "tcp_url"])
+async def test_subscription_uses_long_polls_without_delaying_messages(server, url, monkeypatch):
+    monkeypatch.setattr("gossip.conf.redis_connections.POLL_TIMEOUT", 600)
+    read_response, timeouts = AbstractConnection.read_response, set()
+
+    async def recording(connection, *arguments, **options):
+        timeouts.add(options.get("timeout"))
+        return await read_response(connection, *arguments, **options)
+
+    monkeypatch.setattr(AbstractConnection, "read_response", recording)
+    await both_work(getattr(server, url))
+    # Ordinary commands pass no timeout, and so keep the socket's short one.
+    assert timeouts == {None, 600}
 
 
 @pytest.mark.parametrize("password", ["hunter#2", "hunter@/2", "hunter?2"])

@@ -15,9 +15,8 @@ from tempfile import TemporaryDirectory
 
 from tests.benchmarks.flooding import longest_answer
 from tests.benchmarks.http import get
-from tests.benchmarks.load import flood, masked, requests, updates
+from tests.benchmarks.load import CONNECTIONS, flood, masked, requests, updates, write
 from tests.benchmarks.nodes import cpu, settle
-from tests.benchmarks.throughput import CONNECTIONS, write
 from tests.support.node_process import ROOT, Launch, NodeProcess
 from tests.support.ports import free_port
 

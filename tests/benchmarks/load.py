@@ -14,7 +14,11 @@ from typing import NamedTuple
 
 import msgspec
 
-from tests.benchmarks.http import Connection
+from tests.benchmarks.http import Connection, post
+
+CONNECTIONS = 32
+SECONDS = 1
+"""The usual duration of a run of `requests`, which uses `CONNECTIONS` connections."""
 
 _encode = msgspec.json.Encoder().encode
 
@@ -61,6 +65,11 @@ async def requests(
     elapsed = time.perf_counter() - began
     answered = next(numbers)
     return Requests(answered / elapsed, answered)
+
+
+def write(number: int) -> bytes:
+    """The request that writes the key with this number."""
+    return post(_encode({"key": f"key-{number}", "value": number}))
 
 
 def updates(sender: str, keys: int, version: int) -> Iterator[bytes]:

@@ -7,11 +7,13 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from gossip.core.context import LATE_FOR
 from tests.support.cluster import Cluster
-from tests.support.node_process import Launch, NodeProcess
+from tests.support.node_process import Launch, NodeProcess, started
+from tests.support.ports import free_port
+from tests.support.redis_server import valkey
 from tests.support.waiting import eventually
 
 TICK = 0.002
@@ -53,6 +55,27 @@ def single(launch: Launch = Launch.RUNGOSSIP) -> Iterator[NodeProcess]:
     """Run a single node."""
     with cluster(1, launch) as nodes:
         yield nodes.nodes[0]
+
+
+class _Worker(NodeProcess):
+    def command(self) -> list[str]:
+        return [*super().command(), "--no-web"]
+
+
+class _Redis(NamedTuple):
+    pid: int
+
+
+@contextmanager
+def split() -> Iterator[tuple[NodeProcess, Process, Process]]:
+    """Run a single node that consists of Daphne, a worker and Redis, and yield those processes."""
+    with tempfile.TemporaryDirectory() as directory, valkey() as redis:
+        port = free_port()
+        shared = {"GOSSIP_REDIS_URL": redis.tcp_url, "GOSSIP_DATA_DIR": f"{directory}/data"}
+        worker = _Worker(port, Path(directory, "worker"), settings=shared)
+        web = NodeProcess(port, Path(directory, "web"), launch=Launch.DAPHNE, settings=shared)
+        with started(worker), web:
+            yield web, worker, _Redis(redis.call("INFO", "server")["process_id"])
 
 
 def start(node: NodeProcess, pause: float = TICK) -> float:

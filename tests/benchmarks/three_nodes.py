@@ -16,10 +16,9 @@ from typing import NamedTuple
 from gossipnode.client import Client, Write, in_batches
 from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.benchmarks.http import Connection, get, post
-from tests.benchmarks.load import requests
+from tests.benchmarks.load import CONNECTIONS, SECONDS, requests, write
 from tests.benchmarks.nodes import PATIENCE, cluster, cpu, key_count, settle, start
 from tests.benchmarks.streams import following
-from tests.benchmarks.throughput import CONNECTIONS, SECONDS, write
 from tests.support.cluster import Cluster
 from tests.support.node_process import ROOT, NodeProcess, clean_environment
 from tests.support.waiting import eventually

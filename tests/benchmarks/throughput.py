@@ -1,25 +1,30 @@
-"""Measures one node's reads and writes per second, under `rungossip` and under Daphne."""
+"""Compares three ways to run a node: `rungossip`, Daphne, and Daphne with a worker and Redis."""
 
 import asyncio
+import time
 from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, closing
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-import msgspec
-
 from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.benchmarks.http import get, post
-from tests.benchmarks.load import requests
-from tests.benchmarks.nodes import single
-from tests.support.node_process import Launch
+from tests.benchmarks.cost import IDLE_SECONDS
+from tests.benchmarks.http import Connection, get, write_once
+from tests.benchmarks.load import CONNECTIONS, SECONDS, requests, write
+from tests.benchmarks.nodes import PATIENCE, Process, cpu, settle, single, split
+from tests.benchmarks.streams import following
+from tests.benchmarks.three_nodes import CHANGES, WATCHERS, watchers
+from tests.support.cluster import Cluster
+from tests.support.node_process import Launch, NodeProcess, resident
+from tests.support.ports import free_port
 from tests.support.temporary_projects import Checkout
 
-CONNECTIONS = 32
-SECONDS = 1
 ROUNDS = 5
 
-_encode = msgspec.json.Encoder().encode
+_PAUSE = 0.05
+"""Seconds between two writes, so that each one is replicated separately."""
 _READ = get("/gossip/data/key")
 _PERMISSION = "rest_framework.permissions.AllowAny"
 _EDIT = {
@@ -28,54 +33,130 @@ _EDIT = {
 
 
 def throughput() -> Values:
-    """Alternate between the servers, so that other load on the machine affects them equally."""
-    rates: dict[str, list[float]] = defaultdict(list)
-    loads = ("reads", lambda _: _READ, 200), ("writes", write, 201)
-    with (
-        single() as own,
-        single(Launch.DAPHNE) as daphne,
-        TemporaryDirectory() as directory,
-        Checkout(Path(directory), _EDIT) as edited,
-    ):
-        nodes = {"rungossip": own, "daphne": daphne, "long_path": edited}
-        for node in nodes.values():
+    """Measure the nodes while they are idle, then under load, and finally with a peer each."""
+    with ExitStack() as running:
+        own, daphne = running.enter_context(single()), running.enter_context(single(Launch.DAPHNE))
+        web, worker, redis = running.enter_context(split())
+        nodes = {"rungossip": own, "daphne": daphne, "split": web}
+        directory = Path(running.enter_context(TemporaryDirectory()))
+        edited = running.enter_context(Checkout(directory, _EDIT))
+        for node in *nodes.values(), edited:
             node.client.set("key", {"status": "active", "timestamp": 1234567890})
-        for _ in range(ROUNDS):
-            for server, node in nodes.items():
-                for name, make, status in loads[:1] if node is edited else loads:
-                    load = requests(
-                        [node.port], make, status=status, connections=CONNECTIONS, seconds=SECONDS
-                    )
-                    rates[f"{server}_{name}"].append(asyncio.run(load).per_second)
-    return {name: median(each) for name, each in rates.items()}
+            settle(node)
+        values = _idle({"rungossip": [own], "daphne": [daphne], "split": [web, worker, redis]})
+        readers = nodes | {"long_path": edited}
+        values |= _alternate("reads", readers, lambda node: _rate(node, lambda _: _READ, 200))
+        values |= _alternate("writes", nodes, lambda node: _rate(node, write, 201))
+        values |= _alternate("watchers", nodes, lambda node: watchers(Cluster.of([node])).elapsed)
+        peers = {}
+        for server, node in nodes.items():
+            settings = {"GOSSIP_BOOTSTRAP_PEERS": node.url}
+            peer = NodeProcess(free_port(), directory / f"peer-of-{server}", settings=settings)
+            peers[node] = running.enter_context(peer)
+            Cluster.of([node, peer]).wait_equal(PATIENCE)
+            settle(peer)
+        return values | _alternate(
+            "replication", nodes, lambda node: asyncio.run(_replication(node, peers[node]))
+        )
 
 
-def write(number: int) -> bytes:
-    """The request that writes the key with this number."""
-    return post(_encode({"key": f"key-{number}", "value": number}))
+def _idle(servers: Mapping[str, Sequence[Process]]) -> Values:
+    """Return the memory and the CPU time per minute of each server, summed over its processes."""
+    before = {server: sum(map(cpu, processes)) for server, processes in servers.items()}
+    time.sleep(IDLE_SECONDS)
+    values = {}
+    for server, processes in servers.items():
+        values[f"{server}_cpu"] = (sum(map(cpu, processes)) - before[server]) * 60 / IDLE_SECONDS
+        values[f"{server}_memory"] = sum(resident(process.pid) for process in processes)
+    return values
 
 
-_READS = "`GET /gossip/data/:key` for one small value."
-_WRITES = "`POST /gossip/data`."
+def _alternate(
+    name: str, nodes: Mapping[str, NodeProcess], measure: Callable[[NodeProcess], float]
+) -> Values:
+    """Alternate between the servers, so that other load on the machine affects them equally."""
+    samples: dict[str, list[float]] = defaultdict(list)
+    for _ in range(ROUNDS):
+        for server, node in nodes.items():
+            samples[server].append(measure(node))
+    return {f"{server}_{name}": median(each) for server, each in samples.items()}
+
+
+def _rate(node: NodeProcess, make: Callable[[int], bytes], status: int) -> float:
+    load = requests([node.port], make, status=status, connections=CONNECTIONS, seconds=SECONDS)
+    return asyncio.run(load).per_second
+
+
+async def _replication(node: NodeProcess, peer: NodeProcess) -> float:
+    """Return the median seconds from sending a write to `node` until `peer` reports the change."""
+    times = []
+    path = "/gossip/events?types=data_set&prefix=replicated"
+    async with asyncio.timeout(PATIENCE), following(peer.port, path) as stream:
+        with closing(await Connection.open(node.port)) as connection:
+            for number in range(CHANGES):
+                await asyncio.sleep(_PAUSE)
+                began = time.perf_counter()
+                writing = asyncio.create_task(write_once(connection, "replicated", number))
+                await stream.events()
+                times.append(time.perf_counter() - began)
+                await writing
+    return median(times)
+
+
+def _rows(name: str, what: str, unit: Unit, method: str) -> dict[str, Figure]:
+    """Return a row for each server. Only the first row describes the method."""
+    return {
+        f"rungossip_{name}": Figure(f"{what} with `rungossip`", unit, method),
+        f"daphne_{name}": Figure(f"{what} with Daphne", unit, "As above."),
+        f"split_{name}": Figure(f"{what} with Daphne, a worker and Redis", unit, "As above."),
+    }
+
+
 CASE = Case(
     "Servers",
-    "This benchmark compares the web server that is built into `rungossip` with Daphne, on a"
-    f" node that has no peers. A client opens {CONNECTIONS} connections and sends one request at"
-    f" a time on each. Each result is the median of {ROUNDS} runs of {SECONDS} s, and the runs"
-    " alternate between the servers. By default, API requests skip Django's middleware. [Some"
-    " Django settings](reference/project.md) send them through the middleware, which is much"
-    " slower.",
+    "This benchmark compares three ways to run a node: `rungossip` alone, Daphne alone, and Daphne"
+    " with a worker (`rungossip --no-web`) and Redis. The node has no peers, except when"
+    f" replication is measured. For reads and writes, a client opens {CONNECTIONS} connections and"
+    f" sends one request at a time on each, for {SECONDS} s. Each result under load is the median"
+    f" of {ROUNDS} runs, and the runs alternate between the servers. By default, API requests skip"
+    " Django's middleware. [Some Django settings](reference/project.md) send them through the"
+    " middleware, which is much slower.",
     throughput,
     {
-        "rungossip_reads": Figure("Reads with `rungossip`", Unit.PER_SECOND, _READS),
-        "daphne_reads": Figure("Reads with Daphne", Unit.PER_SECOND, _READS),
+        **_rows("reads", "Reads", Unit.PER_SECOND, "`GET /gossip/data/:key` for one small value."),
         "long_path_reads": Figure(
             "Reads with `rungossip`, through Django's middleware",
             Unit.PER_SECOND,
-            f"{_READS} To send requests through the middleware, the benchmark adds"
+            "To send the same requests through the middleware, the benchmark adds"
             " `DEFAULT_PERMISSION_CLASSES` to the `REST_FRAMEWORK` setting.",
         ),
-        "rungossip_writes": Figure("Durable writes with `rungossip`", Unit.PER_SECOND, _WRITES),
-        "daphne_writes": Figure("Durable writes with Daphne", Unit.PER_SECOND, _WRITES),
+        **_rows("writes", "Durable writes", Unit.PER_SECOND, "`POST /gossip/data`."),
+        **_rows(
+            "replication",
+            "Replicating a write",
+            Unit.MILLISECONDS,
+            "Time from sending a write until a watcher on a second node receives it. That node"
+            f" runs `rungossip` alone. Each run takes the median of {CHANGES} writes.",
+        ),
+        **_rows(
+            "watchers",
+            f"Notifying {WATCHERS:,} watchers",
+            Unit.MILLISECONDS,
+            "Time from sending a write until every client of `GET /gossip/events` has received"
+            f" it. Each run takes the median of {CHANGES} writes.",
+        ),
+        **_rows(
+            "cpu",
+            "Idle CPU time per minute",
+            Unit.SECONDS,
+            f"Total of all the node's processes, including Redis. Measured for {IDLE_SECONDS} s"
+            " and scaled to a minute.",
+        ),
+        **_rows(
+            "memory",
+            "Idle memory",
+            Unit.MEGABYTES,
+            "Total resident memory of all the node's processes, including Redis, before any load.",
+        ),
     },
 )

@@ -121,5 +121,7 @@ class LinkTiming(msgspec.Struct, kw_only=True):
     """When we last sent entries, application messages or an anti-entropy exchange on this link."""
     acked_at: float = -inf
     """When we last sent an unrequested `ack` to show that we are reading, waiting or busy."""
+    clock_rechecked: bool = False
+    """Whether the peer's clock has been sampled from a frame that can't have waited for us."""
     clocks: deque[ClockReading] = msgspec.field(default_factory=deque)
     """Recent samples of the peer's clock. `members.clock_skew` uses the least delayed one."""

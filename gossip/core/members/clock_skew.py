@@ -35,6 +35,11 @@ Clock drift is negligible over this period.
 """
 _MOST_READINGS = 16
 """The maximum number of samples of a peer's clock to keep per connection."""
+_JOIN_DELAY = 15_000
+"""How many milliseconds a peer's `join` may have waited before this node receives it.
+
+A web process accepts connections while the worker restarts, and holds their frames until then.
+"""
 _CHECK_INTERVAL = 5.0
 """The seconds between two checks for a clock difference that should be logged."""
 _LOG_INTERVAL = 3_600.0
@@ -63,14 +68,23 @@ class Clocks:
         """
         self._alone_from = self._context.now.monotonic + self._config.lost_for
 
-    def observe(self, member: Member, timestamp: int | None) -> None:
-        """Update our estimate of a member's clock from a timestamp that it has just sent."""
+    def observe(self, member: Member, timestamp: int | None, *, late: bool) -> None:
+        """Update our estimate of a member's clock from a timestamp that it has just sent.
+
+        Pass `late=True` for the `join` of an incoming connection (see `_JOIN_DELAY`).
+        """
         self.expect_others()
         if timestamp is not None:
             now = round(self._context.now.monotonic * 1000)
             links = self._context.links.to(member.record.node_id)
+            # This `join` may be older than frames that have arrived on another connection. It
+            # would then look as if the peer's clock had been set back.
+            if late and any(link.timing.clock_rechecked for link in links):
+                return
             offsets = [_filtered(link.timing, timestamp, now) for link in links]
             member.clock = max(offsets, default=timestamp - now)
+            for link in links:
+                link.timing.clock_rechecked |= not late
 
     def _skews(self) -> list[int]:
         """Return by how many milliseconds each responsive peer is ahead of us, sorted."""
@@ -83,6 +97,15 @@ class Clocks:
             member = self._table.get(link.peer or "")
             if member is not None and member.responsive and member.clock is not None:
                 yield member.clock - ours, member
+
+    def _certain_skews(self) -> Iterator[tuple[int, Member]]:
+        """Yield the differences from peers' clocks, except those that a late `join` can explain."""
+        for skew, member in self._peer_skews():
+            if not -_JOIN_DELAY < skew <= -_TOLERANCE or any(
+                link.timing.clock_rechecked
+                for link in self._context.links.to(member.record.node_id)
+            ):
+                yield skew, member
 
     def majority_time(self) -> int:
         """Return the median time of our clock and the responsive peers' clocks.
@@ -120,7 +143,7 @@ class Clocks:
 
         This requires at least two peers, because a single peer's own clock may be the wrong one.
         """
-        skews = self._skews()
+        skews = [skew for skew, _ in self._certain_skews()]
         off = sum(abs(skew) > self._config.max_clock_skew * 1000 for skew in skews)
         return len(skews) >= 2 and 2 * off > len(skews)
 
@@ -166,7 +189,7 @@ class Clocks:
         return " ".join(filter(None, sentences))
 
     def _describe_difference(self) -> str:
-        peers = sorted(self._peer_skews(), key=lambda peer: peer[0])
+        peers = sorted(self._certain_skews(), key=lambda peer: peer[0])
         if not peers:
             return ""
         skew, member = peers[len(peers) // 2]

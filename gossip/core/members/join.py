@@ -129,7 +129,7 @@ class JoinHandler:
             context.reject(link, fault.reason, f"the member row in its `join` is invalid ({fault})")
             context.close(link, CloseCode.FAULTS, "not a valid record")
             return
-        self._table.read_clock(link, join.timestamp)
+        self._table.read_clock(link, join.timestamp, late=link.dialed is None)
         link.joined, link.anew = True, link.anew or join.anew
         context.links.changed()
         self._reconnector.joined(link, node_id)

@@ -293,12 +293,12 @@ class MemberTable(MemberList):
         """Count a heartbeat from a peer, and record the peer's clock."""
         if (member := self._members.get(link.peer or "")) is not None:
             member.heartbeats += 1
-            self.clocks.observe(member, timestamp)
+            self.read_clock(link, timestamp)
 
-    def read_clock(self, link: Link, timestamp: int | None) -> None:
-        """Record a peer's clock from the timestamp of its `join` or its gossip round."""
+    def read_clock(self, link: Link, timestamp: int | None, *, late: bool = False) -> None:
+        """Record a peer's clock from the timestamp of a `join`, a heartbeat or a gossip round."""
         if (member := self._members.get(link.peer or "")) is not None:
-            self.clocks.observe(member, timestamp)
+            self.clocks.observe(member, timestamp, late=late)
 
     def heartbeat_interval_of(self, link: Link) -> int:
         """Return the heartbeat interval that a peer announces in milliseconds, or 0 if none."""

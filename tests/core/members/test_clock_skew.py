@@ -250,3 +250,33 @@ def test_suspicion_expiry_does_not_overflow_when_peer_sends_maximum_timestamp() 
         effects += subject.handle(DialFailed(url, refused=True))
     effects += subject.wait(0.3)
     assert subject.wall < pushed_rows(effects, 1)["m2"]["expiresAt"] <= largest
+
+
+def joined_with_skew(skew):
+    subject = quiet(max_clock_skew=2.0)
+    for link in 1, 2:
+        subject.accept(link)
+        subject.receive(link, join(f"m{link}") | {"timestamp": subject.wall + skew})
+    return subject
+
+
+@pytest.mark.parametrize(("skew", "reported"), [(0, False), (-5_000, True)])
+def test_late_join_counts_as_clock_skew_only_if_next_frame_confirms_skew(skew, reported):
+    # A peer's `join` waits in a web process while the worker restarts.
+    subject = joined_with_skew(-5_000)
+    assert not reasons(subject)
+    assert not refused(subject)
+    subject.receive(1, heartbeat("m1", timestamp=subject.wall + skew))
+    assert bool(reasons(subject)) == reported
+
+
+@pytest.mark.parametrize("skew", [5_000, -60_000])
+def test_join_shows_clock_skew_that_no_delay_explains(skew):
+    assert reasons(joined_with_skew(skew))
+
+
+def test_late_join_does_not_replace_clock_sample_from_another_connection():
+    subject = with_skews(0)
+    subject.accept(2)
+    subject.receive(2, join("m1") | {"timestamp": subject.wall - 5_000})
+    assert not reasons(subject)

@@ -40,7 +40,7 @@ from gossipnode.client import (
     Write,
     in_batches,
 )
-from gossipnode.client.batches import Checked, check
+from gossipnode.client.batches import Checked, Export, check
 from gossipnode.client.endpoints import json_text
 from gossipnode.client.errors import with_hint
 
@@ -77,9 +77,9 @@ def _export(client: Client, file: str, prefix: str) -> str:
     If the node is missing keys, this raises `Unavailable`. An existing file is then left unchanged,
     but a new file still receives the keys that the node has.
     """
-    why = None
+    why, export = None, Export(prefix)
     try:
-        lines = _begun(client.export(prefix))
+        lines = _begun(client._export(export))  # noqa: SLF001  # only this command needs the header
     except Unavailable as refusal:
         if refusal.retry_after is not None:
             # The node throttled the request. Retrying as a partial export would wrongly report that
@@ -100,6 +100,12 @@ def _export(client: Client, file: str, prefix: str) -> str:
     if why:
         error = Unavailable(f"exported {count:,} entries, but some may be missing: {why}")
         raise with_hint(error, why.hint)
+    if export.stale:
+        print_stderr(
+            "The export may be missing recent changes, because the node marked its data as"
+            f" stale (Gossip-Stale: {export.stale}). Run `gossipnode health` to see why, and repeat"
+            " the export when the node has recovered."
+        )
     return f"exported {count:,} entries"
 
 

@@ -209,6 +209,8 @@ class Export:
     def __init__(self, prefix: str, *, partial: bool = False) -> None:
         self.has_begun = False
         """Whether the caller has received a line. After that, the export can't fail over."""
+        self.stale: str | None = None
+        """The response's `Gossip-Stale` header, which says why the data may be out of date."""
         prefix = query_text("prefix", prefix)
         self._query = {"prefix": prefix} | ({"partial": "true"} if partial else {})
         self._rest = self._last = b""
@@ -227,7 +229,7 @@ class Export:
             require_route(response, "export by URL")
             fields(response)
         # Older nodes export even incomplete data, so check the header here.
-        mark = response.headers.get(STALE)
+        self.stale = mark = response.headers.get(STALE)
         if mark in {"provisional", "behind"} and "partial" not in self._query:
             raise not_caught_up(mark)
 

@@ -531,7 +531,9 @@ class Client:
             {"key":"stock/tea","value":12,"version":...}
             {"entries":1}
         """
-        export = batches.Export(prefix, partial=partial)
+        yield from self._export(batches.Export(prefix, partial=partial))
+
+    def _export(self, export: batches.Export) -> Iterator[bytes]:
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=True)
         self._probe(attempts.probes())
         while True:

@@ -8,7 +8,7 @@ import signal
 import socket
 import sys
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
 from types import FrameType
 from typing import Any, Final, NoReturn
@@ -207,6 +207,18 @@ def _inode(descriptor: int) -> int | None:
         return os.fstat(descriptor).st_ino
     except OSError:
         return None
+
+
+def run_and_exit(main: Coroutine[Any, Any, int]) -> NoReturn:
+    """Run this coroutine, and exit with its result.
+
+    This uses asyncio's own event loop. uvloop is only slightly faster, and with it a flood of
+    traffic delays requests for longer.
+    """
+    with asyncio.Runner() as runner:
+        # Call `force_exit` before the runner closes. Closing waits for the runner's threads, and
+        # one of them may be blocked on a database.
+        force_exit(runner.run(main))
 
 
 def force_exit(code: int) -> NoReturn:

@@ -10,6 +10,7 @@ import pytest
 from gossip.core.errors import ConfigurationError
 from gossip.host.servers.server_internals import DAPHNE, TESTED, UVICORN, Needs, check
 from tests.support.child_process import ROOT, BackgroundProcess
+from tests.support.multi_process_node import Worker
 from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port
 
@@ -92,3 +93,11 @@ def test_error_message_recommends_version_pinned_in_constraints(package):
     [pin] = re.findall(rf"^{package}==\S+", (ROOT / "constraints.txt").read_text(), re.MULTILINE)
     with pytest.raises(ConfigurationError, match=f"`pip install {pin}`"):
         check({package: Needs(has="absent")})
+
+
+def test_worker_starts_with_unsupported_uvicorn(tmp_path):
+    (tmp_path / "uvicorn.py").touch()
+    worker = Worker(free_port(), tmp_path / "n", settings={"PYTHONPATH": str(tmp_path)})
+    with BackgroundProcess(worker.command(), env=worker.environment()) as process:
+        process.wait_for("event=ready")
+        assert process.stop() == 0

@@ -6,18 +6,18 @@ import logging
 import os
 import socket
 import time
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator
 from contextlib import AbstractContextManager, asynccontextmanager, nullcontext
 from email.utils import formatdate
 from functools import lru_cache, partial
-from typing import Any, Final, NoReturn
+from typing import Any, Final
 
 import uvicorn
 from uvicorn.protocols.utils import ClientDisconnected
 
 from gossip.conf import NodeSettings
 from gossip.core.errors import ConfigurationError, GossipError
-from gossip.host.process import BACKLOG, SOCKETS, accepted_sockets, force_exit
+from gossip.host.process import BACKLOG, SOCKETS, accepted_sockets
 from gossip.host.servers.uvicorn_protocols import (
     CLOSE_TIMEOUT,
     HttpProtocol,
@@ -53,18 +53,6 @@ _EVENTS: Final = b"Content-Type", b"text/event-stream"
 _TOO_MANY_LINKS: Final = error_json(503, "Too many WebSockets", "overloaded")
 
 _log = get_logger()
-
-
-def run(main: Coroutine[Any, Any, int]) -> NoReturn:
-    """Run this coroutine, and exit with its result.
-
-    This uses asyncio's own event loop. uvloop is only slightly faster, and with it a flood of
-    traffic delays requests for longer.
-    """
-    with asyncio.Runner() as runner:
-        # Call `force_exit` before the runner closes. Closing waits for the runner's threads, and
-        # one of them may be blocked on a database.
-        force_exit(runner.run(main))
 
 
 @asynccontextmanager

@@ -100,6 +100,7 @@ class RpcClient:
         self._open: WeakSet[ClientConnection] = WeakSet()
         self._tasks = Tasks()
         self._monitor_task: asyncio.Task[None] | None = None
+        self._closing = False
         self._outage = Outage(name) if name else None
         self.last_error = NO_WORKER
         """A message for users that explains why the worker can't be reached."""
@@ -242,8 +243,10 @@ class RpcClient:
 
     async def _wait_for_session(self) -> "_Session":
         """Return the current session. If it was lost recently, wait briefly for a new worker."""
-        if not self.connected:
+        if not (self.connected or self._closing):
             await self.wait_connected(self._last_response_at + TAKEOVER_TIMEOUT - monotonic())
+        if self._closing:
+            raise Unavailable("this process is stopping")
         if self._session is None:
             raise Unavailable(self.last_error)
         return self._session
@@ -366,7 +369,8 @@ class RpcClient:
             protocol.abort(connection)
 
     async def close(self) -> None:
-        """Give pending calls time to finish, and close all connections."""
+        """Reject new calls, give pending calls time to finish, and close all connections."""
+        self._closing = True
         if self._session is not None:
             await self._session.settle()
         self._address = self._session = self._monitor_task = None

@@ -135,7 +135,8 @@ class RemoteNode:
             return (Problem.WORKER.reason(self.client.last_error),)
         if self.client.last(Worker.vitals).ready:
             return ()
-        return self.client.last(Worker.overview).readiness_reasons or ("not serving",)
+        # The overview is fetched after the vitals, so the node may have become ready in between.
+        return self.client.last(Worker.overview).readiness_reasons or (Problem.STARTING.reason(),)
 
     # `NodeInterface`
 

@@ -582,7 +582,7 @@ def ready() -> Readiness:
     if found.interface.ready:
         return Readiness(ready=True)
     reasons = tuple(map(readiness_reason, found.reasons))
-    return Readiness(ready=False, reasons=reasons or ("not serving",))
+    return Readiness(ready=False, reasons=reasons or (Problem.STARTING.reason(),))
 
 
 def stale_for() -> float:

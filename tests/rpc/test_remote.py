@@ -359,3 +359,39 @@ async def test_member_list_of_large_cluster_is_refetched_only_after_change(
     assert kept() == ["old"]
     world.node.set_overview(members_root="another")
     await until(lambda: kept() == ["new"])
+
+
+async def test_closing_process_finishes_pending_write_and_rejects_new_write(world, monkeypatch):
+    arrived, finish, write = asyncio.Event(), asyncio.Event(), world.node.write
+
+    async def slow_write(key, *rest):
+        if key == "pending":
+            arrived.set()
+            await finish.wait()
+        return await write(key, *rest)
+
+    monkeypatch.setattr(world.node, "write", slow_write)
+    monkeypatch.setattr(upstream, "SETTLE_WITHIN", 60)
+    pending = asyncio.create_task(world.remote.write("pending", b"1"))
+    await arrived.wait()
+    closed = asyncio.create_task(world.remote.client.close())
+    await asyncio.sleep(0)
+    with pytest.raises(Unavailable, match="this process is stopping"):
+        await world.remote.write("late", b"1")
+    finish.set()
+    assert (await pending).result.key == "pending"
+    await closed
+    assert await world.node.get("late") is None
+    await world._serving.__aexit__(None, None, None)
+
+
+async def test_unready_worker_without_reason_is_reported_as_starting(world, monkeypatch):
+    unready = msgspec.structs.replace(await world.node.vitals(), ready=False)
+
+    async def vitals():
+        return unready
+
+    monkeypatch.setattr(world.node, "vitals", vitals)
+    await until(lambda: world.remote.reasons)
+    assert world.remote.reasons == ("starting",)
+    await world.stop()

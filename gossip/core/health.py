@@ -58,6 +58,8 @@ class Problem(StrEnum):
     """The node is new, and hasn't joined a bootstrap peer that may have the cluster's data."""
     QUOTA = "quota"
     """The data uses at least 80% of the storage quota, or entries from peers didn't fit."""
+    REDIS = "redis"
+    """The worker can't use Redis."""
     REFUSED = "refused"
     """The node is new, and can't join a bootstrap peer that is running. One of the two nodes
     rejects the other, or the peer redirects to a URL that doesn't work."""

@@ -52,6 +52,10 @@ class Election(Protocol):
         """Whether a standby is known to be waiting to take over when this process stops."""
 
     @property
+    def draining(self) -> bool:
+        """Whether a web process that can't take over the node is draining."""
+
+    @property
     def why_lost(self) -> str:
         """The reason why `campaign` returned False, as a log message."""
 
@@ -88,6 +92,7 @@ async def by_lock(settings: NodeSettings, role: Role) -> AsyncIterator[Election]
 
 class _LockElection:
     last_epoch = 0
+    draining = False
     why_lost = RUNS_ELSEWHERE
     has_successor = False
     """Always False, because a file lock doesn't show whether another process is waiting for it.

@@ -21,9 +21,9 @@ On a stop signal, a standalone node stops before its server does, so that peers 
 message. An embedded node stops after the site's last request, and reconnects to a peer to send
 `leave`.
 
-Without Redis, all of these processes take part in the election. With Redis, only `--no-web` does,
-and the others are always clients. Outside development, shells, commands and WSGI processes don't
-use a `Runner`, and are always clients (see `gossip.host.connect`).
+`gossip.host.duties` decides which of these processes take part in the election. Outside
+development, shells, commands and WSGI processes don't use a `Runner`, and are always clients (see
+`gossip.host.connect`).
 
 Startup has these steps:
 
@@ -56,33 +56,37 @@ import os
 from collections.abc import Awaitable, Coroutine
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, nullcontext, suppress
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from gossip import background
 from gossip.conf import NodeSettings, data_dir
 from gossip.conf.loading import unread_dotenv
 from gossip.conf.tokens import tokens_file
 from gossip.core.errors import ConfigurationError, GossipError, Unavailable
-from gossip.core.stats import MemberView
-from gossip.host import announcing, connect, process
+from gossip.host import announcing, connect, duties, presence, process
 from gossip.host.builder import EngineBuilder
+from gossip.host.departure import Departure
+from gossip.host.duties import Duty
 from gossip.host.election import Election, by_lock
 from gossip.host.launch import Role
 from gossip.host.preparation import prepare_tables
 from gossip.host.same_node import PortServed
 from gossip.layer import publisher
-from gossip.rpc import settings_check
+from gossip.rpc import draining, settings_check
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.tag_follower import TagFollower
 from gossip.runtime import registry
-from gossip.runtime.engine import Engine
 from gossip.runtime.interfaces import DatabaseLost
 from gossip.runtime.problems import register_problems
 from gossip.runtime.shared_tags import REPLACED_WITHIN, SharedTags, TagTable
 from gossip.runtime.tasks import Tasks, cancel, in_thread
+from gossip.stores.lock import NO_PORT
 from gossip.stores.pinned_file import pinned
 from gossip.utils.log import get_logger
 from gossip.utils.stderr import unblocked
+
+if TYPE_CHECKING:
+    from gossip.host.redis.vacancy import Vacancy
 
 STOP_WITHIN: Final = 4.5
 """Seconds allowed for stopping the node, once draining and the project's jobs have ended.
@@ -95,16 +99,6 @@ MIN_BACKOFF: Final = 1.0
 The delay doubles after each failed start, up to `MAX_BACKOFF`.
 """
 MAX_BACKOFF: Final = 60.0
-SUCCESSOR_GRACE: Final = 1.0
-"""Seconds that a stopping worker keeps serving, to find out whether its standby is stopping too.
-
-When a machine shuts down, both processes receive their stop signals at about the same time.
-"""
-REDIAL_WITHIN: Final = 2.0
-"""Seconds that a stopping embedded node waits for a connection on which to send `leave`.
-
-Connecting and sending `join` take two round trips, or four with TLS.
-"""
 
 T = TypeVar("T")
 Resource = AbstractAsyncContextManager[None]
@@ -139,7 +133,7 @@ class Runner:
         self._settings = settings
         self._role = role
         self._server = server or nullcontext()
-        self._redis = redis or nullcontext()
+        self._redis = redis
         self._outer = AsyncExitStack()
         """Holds the resources that outlive the engine: the local Redis and the HTTP server."""
         self._jobs = Tasks()
@@ -148,6 +142,8 @@ class Runner:
         self._drain_for = 0.0
         self._backoff = MIN_BACKOFF
         self._tags: TagFollower | SharedTags | None = None
+        self._remote: RemoteNode | None = None
+        self._departure: Departure | None = None
         self._recycled = False
         self._server_stopping = False
         self.signalled = False
@@ -161,11 +157,11 @@ class Runner:
         """Make `run` return.
 
         With `drain`, a process that is serving HTTP first continues for `GOSSIP_DRAIN_TIME`.
+        A worker continues for as long as such a process needs it.
         """
         self.signalled |= drain
         self.note_stop_signal()
-        # Don't drain a worker without a port, because no load balancer sends it requests.
-        if drain and self.started.is_set() and self._role is not Role.WORKER:
+        if drain and self.started.is_set():
             self._drain_for = self._settings.drain_time / 1000
         self._stop_requested.set()
 
@@ -211,7 +207,7 @@ class Runner:
         try:
             await _first(task, self._stop_requested.wait())
             if self._drain_for:
-                await _first(task, registry.drain(self._drain_for))
+                await _first(task, self._drain())
             if self._recycled:
                 # Stop the background jobs first, because the next step may wait a while for another
                 # process to copy the node's run-time tags. The site has already shut down, and may
@@ -229,6 +225,21 @@ class Runner:
                 " short. Check whether its disk, its database or Redis has stopped responding."
             )
         task.result()
+
+    async def _drain(self) -> None:
+        # Without Redis, a draining web process doesn't need the worker, because it can take over.
+        with_redis = self._settings.redis_url is not None
+        if self._role is Role.WORKER:
+            if with_redis and self._departure is not None:
+                await self._departure.outlast_drain(self._drain_for)
+            return
+        keeping = Tasks()
+        if with_redis and self._remote is not None:
+            keeping.start(draining.keep_worker(self._remote.client))
+        try:
+            await registry.drain(self._drain_for)
+        finally:
+            await keeping.stop()
 
     async def _hand_over_tags(self) -> None:
         """Give another process time to copy the node tags that were set at run time.
@@ -251,7 +262,7 @@ class Runner:
 
     async def _main(self) -> None:
         async with self._outer:
-            await self._outer.enter_async_context(self._redis)
+            await self._outer.enter_async_context(self._redis or nullcontext())
             with suppress(_Stopped):
                 in_site = self._role is Role.IN_SITE
                 await (self._run_with_retries() if in_site else self._run_or_become_worker())
@@ -262,7 +273,7 @@ class Runner:
         except PortServed as served:
             detail = (
                 f"This node's web server is already running ({served}). This process therefore runs"
-                " as a standby worker, as it would with `rungossip --no-web`."
+                " as a worker, as it would with `rungossip --no-web`."
             )
             _log.info("running_as_worker", detail=detail)
             self._role, self._server = Role.WORKER, nullcontext()
@@ -288,45 +299,38 @@ class Runner:
         if refusal := data_dir.refusal(settings):
             raise ConfigurationError(refusal)
         data_dir.warn_of_surprises(settings)
+        if self._role is not Role.SERVER:
+            presence.announce(settings, settings.port if self._role.has_port else NO_PORT)
         if settings.tokens_file and (
             tokens := await self._wait(in_thread(lambda: tokens_file(settings)))
         ):
             register_problems(tokens.problems)
         self._tags = tag_follower = TagFollower(self.tagged.set, standby=self._role is Role.WORKER)
         async with AsyncExitStack() as held, AsyncExitStack() as until_won:
-            # With Redis, only `--no-web` processes take part in the election.
-            is_client = settings.redis_url is not None and self._role is not Role.WORKER
+            vacancy = await self._vacancy(until_won)
+            duty = await self._wait(duties.choose(settings, self._role, vacancy))
             # Keep this process from switching to a new SQLite file if the current one is replaced.
             # The exception is a site's web process with Redis. That process never runs the node,
             # and must be able to read a restored database without a restart.
-            if not (is_client and settings.embedded):
+            if not (duty is Duty.CLIENT and settings.embedded):
                 # If the database file was replaced, remember that across retries. A site restarts
                 # its node after a failure, and the restarted node must reject the new file too.
                 retries = self._role is Role.IN_SITE
                 held.enter_context(pinned(settings.database_alias, remember_loss=retries))
-            if is_client:
-                await self._serve_as_client(held, until_won, tag_follower)
-                await self._wait(asyncio.Event().wait())
-            # Create the builder before the election, so that a misconfigured standby fails now
-            # rather than when it has to take over.
-            builder = await self._wait(in_thread(lambda: EngineBuilder(settings)))
-            election = await held.enter_async_context(_election_of(settings, self._role))
-            remote = None
-            if not await self._wait(election.campaign()):
-                about = {"data_dir": str(settings.data_dir), "detail": election.why_lost}
-                if self._role is Role.WORKER:
-                    node = await self._wait(connect.connect(settings))
-                    until_won.push_async_callback(node.close)
-                    await self._follow(node, until_won, tag_follower)
-                    _log.info("standing_by", **about)
-                else:
-                    _log.info("forwarding", **about)
-                    remote = await self._serve_as_client(held, until_won, tag_follower)
-                await self._wait(election.wait_won())
+            won = None
+            if duty is Duty.CANDIDATE:
+                won = await self._win_election(held, until_won, tag_follower)
+            else:
+                await self._serve_as_client(held, until_won, tag_follower, wait=duty is Duty.CLIENT)
+                if vacancy is not None and duty is Duty.SUBSTITUTE:
+                    won = await self._substitute(held, vacancy)
+            if won is None:
+                await self._stopping.wait()
+                return
             tags = tag_follower.table
             await until_won.aclose()
             try:
-                await self._lead(election, builder, remote, tags)
+                await self._lead(*won, tags)
             except DatabaseLost as lost:
                 # A different node has taken over our database. Leave our node stopped, but don't
                 # exit: after a restart, the two nodes would take the database from each other
@@ -335,23 +339,92 @@ class Runner:
                 registry.give_up(str(lost))
                 await self._wait(asyncio.Event().wait())
 
-    async def _serve_as_client(
+    async def _vacancy(self, held: AsyncExitStack) -> "Vacancy | None":
+        """Return a `Vacancy` if this is a plain `rungossip` of a standalone node with Redis."""
+        settings = self._settings
+        if self._role is not Role.SERVER or settings.embedded or settings.redis_url is None:
+            return None
+        # Imported here, because nodes without Redis don't need its client.
+        from gossip.host.redis.client import open_redis
+        from gossip.host.redis.vacancy import Vacancy
+
+        redis = await held.enter_async_context(open_redis(settings.redis_url))
+        return Vacancy(settings, redis, own_redis=self._redis is not None)
+
+    async def _enter_election(self, held: AsyncExitStack) -> tuple[Election, EngineBuilder]:
+        # Create the builder before the election, so that a misconfigured standby fails now rather
+        # than when it has to take over.
+        builder = await self._wait(in_thread(lambda: EngineBuilder(self._settings)))
+        return await held.enter_async_context(_election_of(self._settings, self._role)), builder
+
+    async def _win_election(
         self, held: AsyncExitStack, until_won: AsyncExitStack, tag_follower: TagFollower
-    ) -> RemoteNode:
-        """Start serving requests as a client of the worker, even if no worker responds yet."""
-        node = await self._wait(connect.connect(self._settings))
+    ) -> tuple[Election, EngineBuilder]:
+        """Stand by, or serve as a client of the worker, until this process wins the election."""
+        election, builder = await self._enter_election(held)
+        if not await self._wait(election.campaign()):
+            about = {"data_dir": str(self._settings.data_dir), "detail": election.why_lost}
+            if self._role is Role.WORKER:
+                node = await self._wait(connect.connect(self._settings))
+                until_won.push_async_callback(node.close)
+                await self._follow(node, until_won, tag_follower)
+                _log.info("standing_by", **about)
+            else:
+                _log.info("forwarding", **about)
+                await self._serve_as_client(held, until_won, tag_follower)
+            await self._wait(election.wait_won())
+        return election, builder
+
+    async def _substitute(
+        self, held: AsyncExitStack, vacancy: "Vacancy"
+    ) -> tuple[Election, EngineBuilder] | None:
+        """Try to replace a missing worker. Return None if this process stays a web process."""
+        if not await self._wait(vacancy.confirm()):
+            return None
+        async with AsyncExitStack() as unless_won:
+            try:
+                await self._wait(vacancy.check_data())
+                election, builder = await self._enter_election(unless_won)
+                if await self._wait(vacancy.fill(election)):
+                    held.push_async_exit(unless_won.pop_all())
+                    return election, builder
+            except ConfigurationError as error:
+                # Keep serving, because a web process needs less than a worker does. For example,
+                # it may not be allowed to read the node's private key.
+                detail = (
+                    "This node has no worker, so writes fail until you start `manage.py rungossip"
+                    f" --no-web`. This process only serves HTTP, for the following reason: {error}"
+                )
+                if await self._wait(vacancy.confirm()):
+                    _log.warning("worker_missing", detail=detail)
+        return None
+
+    async def _serve_as_client(
+        self,
+        held: AsyncExitStack,
+        until_won: AsyncExitStack,
+        tag_follower: TagFollower,
+        *,
+        wait: bool = True,
+    ) -> None:
+        """Start serving requests as a client of the worker, even if no worker responds yet.
+
+        With `wait`, first give the worker some time to respond, and warn if it doesn't.
+        """
+        self._remote = node = await self._wait(connect.connect(self._settings))
         node.in_other_thread = connect.shared_node
         held.callback(registry.unregister, node)
         held.push_async_callback(node.close)
         await self._follow(node, until_won, tag_follower)
         try:
-            await self._wait(node.client.wait_connected(connect.startup_timeout(self._settings)))
+            if wait:
+                timeout = connect.startup_timeout(self._settings)
+                await self._wait(node.client.wait_connected(timeout))
         except Unavailable as error:
             _log.warning("worker_missing", detail=str(error))
         await self._open_port()
         registry.register(node)
         self._admit_requests()
-        return node
 
     async def _follow(self, node: RemoteNode, until_won: AsyncExitStack, tags: TagFollower) -> None:
         """Follow the worker until this process takes over the node.
@@ -364,17 +437,10 @@ class Runner:
         until_won.push_async_callback(comparing.stop)
         comparing.start(settings_check.follow(node.client, self._settings))
 
-    async def _lead(
-        self,
-        election: Election,
-        builder: EngineBuilder,
-        remote: RemoteNode | None,
-        tags: TagTable,
-    ) -> None:
+    async def _lead(self, election: Election, builder: EngineBuilder, tags: TagTable) -> None:
         """Load the node's data and run the engine, now that this process has won the election.
 
-        `remote` is this process's client for the previous worker, if it has one. That client serves
-        reads from the database until the engine has loaded.
+        If this process has been a client, it serves reads from the database until then.
         """
         await self._wait(in_thread(lambda: prepare_tables(self._settings)))
         engine, database = await self._wait(in_thread(lambda: builder.build(election.last_epoch)))
@@ -385,14 +451,16 @@ class Runner:
             engine.tags.begin(database.epoch, tags, self.tagged.set)
             self._tags = engine.tags
             await held.enter_async_context(election.lead(engine, database.epoch))
-            held.push_async_callback(self._leave, engine, election)
+            # Stop publishing only after the departure, during which the node accepts requests.
+            publishing = Tasks()
+            held.push_async_callback(publishing.stop)
+            self._departure = Departure(engine, election, self._role)
+            held.push_async_callback(self._departure.leave)
             await self._open_port()
-            if remote is not None:
-                registry.unregister(remote)
+            if self._remote is not None:
+                registry.unregister(self._remote)
             await engine.begin(development=self._role is Role.DEVELOPMENT)
             if any(self._published):
-                publishing = Tasks()
-                held.push_async_callback(publishing.stop)
                 publishing.start(publisher.publish_shared(*self._published))
             self._backoff = MIN_BACKOFF
             self._admit_requests()
@@ -410,24 +478,13 @@ class Runner:
         """The key prefixes and topic prefixes that are published on the channel layer."""
         return self._settings.published_prefixes, self._settings.published_topics
 
-    async def _leave(self, engine: Engine, election: Election) -> None:
-        # In a site, wait for a peer connection on which to send `leave`, even if the node isn't
-        # ready yet. This process may have taken over the node during the server's shutdown, and a
-        # peer that has just received our `join` needs our `leave` too.
-        if self._role is Role.IN_SITE and engine.error is None:
-            await _wait_for_a_link(engine)
-        with suppress(TimeoutError):
-            async with asyncio.timeout(SUCCESSOR_GRACE):
-                while election.has_successor and engine.error is None:  # noqa: ASYNC110  # there is no event to wait for
-                    await asyncio.sleep(0.01)
-        # Don't announce that we're leaving if a standby is going to take over this node.
-        await engine.finish(leave=not election.has_successor)
-
     async def _open_port(self) -> None:
         server, self._server = self._server, nullcontext()
         if not self._role.is_guest and not self.started.is_set():
             process.freeze()
         await self._outer.enter_async_context(server)
+        if self._role is Role.SERVER:
+            presence.announce(self._settings, self._settings.port)
 
     def _admit_requests(self) -> None:
         if self.started.is_set():
@@ -473,7 +530,7 @@ def _election_of(settings: NodeSettings, role: Role) -> AbstractAsyncContextMana
     # Imported here, because nodes without Redis don't need its client or its channel layer.
     from gossip.host.redis.lease_election import by_lease
 
-    return by_lease(settings, settings.redis_url)
+    return by_lease(settings, settings.redis_url, web=role.has_port)
 
 
 async def _first(kept: "asyncio.Future[Any]", other: Coroutine[Any, Any, object]) -> None:
@@ -483,31 +540,3 @@ async def _first(kept: "asyncio.Future[Any]", other: Coroutine[Any, Any, object]
         await asyncio.wait((kept, waiting), return_when=asyncio.FIRST_COMPLETED)
     finally:
         waiting.cancel()
-
-
-async def _wait_for_a_link(engine: Engine) -> None:
-    """Wait up to `REDIAL_WITHIN` seconds for a peer connection on which to send `leave`.
-
-    A site's server closes all incoming WebSockets before the node stops, so the node has to open a
-    new connection.
-    """
-    with suppress(TimeoutError):
-        async with asyncio.timeout(REDIAL_WITHIN):
-            # Check whether any active member has an address that we can connect to. Just after a
-            # takeover, `_active` first waits for the node's initial connection attempts.
-            if any(view.record.gossip_endpoint for view in await _active(engine)):
-                # Close incoming connections, so that the node opens outgoing ones. An incoming
-                # connection may pass through another process of the server, which could close it at
-                # any moment.
-                await engine.close_accepted_links()
-            while True:
-                # Sleep before the first check too, because the node may not have noticed yet that
-                # its connections have closed.
-                await asyncio.sleep(0.05)
-                active = await _active(engine)
-                if not active or any(view.linked for view in active):
-                    return
-
-
-async def _active(engine: Engine) -> list[MemberView]:
-    return [view for view in await engine.interface.members() if view.status == "active"]

@@ -17,7 +17,7 @@ from django.conf import settings
 from django.urls import URLPattern
 
 import gossip.utils.posix  # noqa: F401  (exits with an explanation on Windows)
-from gossip.host import daphne_command
+from gossip.host import daphne_command, presence
 from gossip.host.launch import launch
 from gossip.runtime import logs
 from gossip.utils.asgi import Application
@@ -29,6 +29,10 @@ def setup() -> None:
         daphne_command.prepare()
     django.setup(set_prefix=False)
     logs.configure(settings.GOSSIP.log_level)
+    if launch().command == "daphne":
+        # Announce the port before loading the rest, so that a `rungossip` that was started at the
+        # same time doesn't open it first.
+        presence.announce(settings.GOSSIP, settings.GOSSIP.port)
 
 
 def get_asgi_application(websocket_urlpatterns: Sequence[URLPattern]) -> Application:

@@ -146,6 +146,7 @@ class RpcServer:
             protocol.LOCAL_PEER: partial(self._serve_peer, local=True),
             protocol.PEER + protocol.BY_TLS: partial(self._serve_peer, local=False, tls=True),
             protocol.LOCAL_PEER + protocol.BY_TLS: partial(self._serve_peer, local=True, tls=True),
+            protocol.DRAINING: self._serve_draining,
         }
         if shared is not None:
             self._handlers[protocol.TAGS] = partial(self._serve_tags, shared.tags)
@@ -158,6 +159,8 @@ class RpcServer:
         }
         self._connected = 0
         self._standbys = 0
+        self.draining = 0
+        """The number of connected web processes that are draining."""
 
     @property
     def processes(self) -> int:
@@ -231,6 +234,11 @@ class RpcServer:
                 await self._handlers[path](connection)
             except msgspec.DecodeError as error:
                 _log.error("relay_broken", detail=str(error))
+
+    async def _serve_draining(self, connection: ServerConnection) -> None:
+        self.draining += 1
+        await connection.wait_closed()
+        self.draining -= 1
 
     # Calls
 

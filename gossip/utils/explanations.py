@@ -206,6 +206,14 @@ REASONS = (
         " after GOSSIP_TOMBSTONE_GRACE.",
     ),
     Explanation(
+        "redis",
+        "Redis isn't working",
+        "Reads and writes continue to work, but a standby worker can't take over, and Channels"
+        " consumers may miss messages.",
+        "Check that Redis is running, and has free memory and disk space. The worker's log shows"
+        " the error in the event `lease_failing`.",
+    ),
+    Explanation(
         "refused",
         "This node cannot join its cluster",
         "This node is new, and a bootstrap peer responds, but the two can't connect. Either one"

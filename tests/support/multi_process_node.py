@@ -17,9 +17,10 @@ class Worker(NodeProcess):
     """A worker process. It serves no HTTP, so its `port` is that of one of the web processes."""
 
     _logged_before = 0
+    options: tuple[str, ...] = ("--no-web",)
 
     def command(self) -> list[str]:
-        return [sys.executable, "manage.py", "rungossip", "--no-web"]
+        return [sys.executable, "manage.py", "rungossip", *self.options]
 
     def start(self) -> None:
         self._logged_before = len(self.output.read_text()) if self.output.exists() else 0
@@ -117,6 +118,21 @@ class ScaledNode(Startable):
         for process in (*self.web, *self.workers):
             process.kill()
         self.redis.kill()
+
+
+class PlainNode(ScaledNode):
+    """Daphne, Redis, and a `rungossip` without options that finds out that it is the worker."""
+
+    def __init__(self, directory: Path, settings: Mapping[str, str] | None = None) -> None:
+        super().__init__(directory, web=1, workers=1, settings=settings)
+        self.workers[0].options = ()
+
+    def bring_up(self) -> None:
+        self.redis.start()
+        self.web[0].start()
+        eventually((self.data_dir / "processes.lock").exists, within=60)
+        self.workers[0].start()
+        self.wait_ready()
 
 
 class Mixed:

@@ -16,7 +16,7 @@ reacquire its lease.
 import time
 from collections.abc import Callable
 from math import inf
-from typing import Final, cast
+from typing import Final, NamedTuple, cast
 
 import msgspec
 from redis.asyncio import Redis
@@ -47,14 +47,16 @@ The holder renews its lease six times per term.
 # 3. A key that exists while a standby is polling.
 # 4. In `_RENEW`, the active worker's address. In `_TAKE`, this key and the following ones are
 #    obsolete keys to delete.
+# 5. In `_RENEW`, a description of the last worker's database, which never expires.
 #
 # With the argument `cautious`, `_TAKE` acquires a released lease, but not one whose key is missing.
+# With the argument `web`, it doesn't register the caller as a standby.
 _TAKE = """
 local holder = redis.call('GET', KEYS[1])
 if holder and holder ~= '' and holder ~= ARGV[1] then
     -- The worker of another node is no standby: it exits, and health would miss it for ever.
     local node = '^(.*),"owner":'
-    if string.match(holder, node) == string.match(ARGV[1], node) then
+    if ARGV[3] ~= 'web' and string.match(holder, node) == string.match(ARGV[1], node) then
         redis.call('SET', KEYS[3], '', 'PX', ARGV[2])
     end
     return {'held', holder, redis.call('PTTL', KEYS[1])}
@@ -85,6 +87,7 @@ end
 redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2])
 redis.call('SET', KEYS[2], ARGV[3])
 redis.call('SET', KEYS[4], ARGV[4], 'PX', ARGV[2])
+redis.call('SET', KEYS[5], ARGV[6])
 return 1 + redis.call('EXISTS', KEYS[3])
 """
 
@@ -95,11 +98,23 @@ end
 """
 
 
-class LeaseHolder(msgspec.Struct, frozen=True):
+class LeaseHolder(msgspec.Struct, frozen=True, omit_defaults=True):
     """The holder of a lease, as Redis stores it."""
 
     node_id: str
     owner: str
+    web: bool = False
+    """Whether the holder is a web process that replaces a missing worker."""
+
+
+class LastWorker(NamedTuple):
+    """What Redis knows about the worker that held the lease most recently."""
+
+    lease_left: float
+    """Milliseconds until its lease expires, or 0 if the lease is free."""
+    epoch: int
+    store: bytes | None
+    """Its `Lease.store`. Workers of release 0.10 and earlier leave only their epoch."""
 
 
 class Lease:
@@ -116,20 +131,24 @@ class Lease:
         *,
         node_id: str,
         term: float,
+        web: bool = False,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """Create a handle, without acquiring the lease.
 
         `owner` must be unique among all workers that the node has ever had. `term` is the number of
-        seconds after which the lease expires unless it is renewed.
+        seconds after which the lease expires unless it is renewed. For `web`, see `LeaseHolder`.
         """
+        self._web = web
         self._prefix = prefix
         self._node_id = node_id
-        self._value = msgspec.json.encode(LeaseHolder(node_id, owner))
+        self._value = msgspec.json.encode(LeaseHolder(node_id, owner, web))
         self.term = term
         self._milliseconds = round(term * 1000)
         self._clock = clock
-        self._keys = [_key(prefix, name) for name in ("lease", "epoch", "standby", "place")]
+        self._keys = [
+            _key(prefix, name) for name in ("lease", "epoch", "standby", "place", "store")
+        ]
         # These Redis keys are obsolete, and are deleted when the lease is acquired. Release 0.1
         # used them for a copy of the node's data and its last report.
         self._of_release_0_1 = [_key(prefix, name) for name in ("entries", "order", "report")]
@@ -146,6 +165,10 @@ class Lease:
         """The time at which the other worker's lease expires, according to the last poll."""
         self.stood_by = False
         """Whether this worker has been a standby, that is, has seen another one renew the lease."""
+        self.follows_web = False
+        """Whether the last other holder that this worker has seen was a web process."""
+        self.store = b""
+        """The encoded description of this worker's database, which each renewal saves in Redis."""
         self.has_standby = False
         """Whether a standby had polled during the lease term before our last renewal."""
         self.last_epoch = 0
@@ -200,7 +223,9 @@ class Lease:
         a greater epoch than ours. This worker must then stop.
         """
         sent, again = self._clock(), "again" if self._renewed else ""
-        ours = await self._renew(self._keys, self._value, self._milliseconds, epoch, address, again)
+        ours = await self._renew(
+            self._keys, self._value, self._milliseconds, epoch, address, again, self.store
+        )
         self._renewed = self._renewed or bool(ours)
         self._sent = sent if ours else None
         self.has_standby = ours == 2  # `_RENEW` returns 2 if a standby is polling
@@ -217,7 +242,7 @@ class Lease:
             [*self._keys[:3], *self._of_release_0_1],
             self._value,
             self._milliseconds,
-            "cautious" if cautious else "",
+            "web" if self._web else "cautious" if cautious else "",
         )
         self._sent = sent if outcome == b"taken" else None
         if outcome == b"vacant":
@@ -240,14 +265,20 @@ class Lease:
 
     def _check_node(self, value: bytes) -> None:
         try:
-            node_id = msgspec.json.decode(value, type=LeaseHolder).node_id
+            holder = msgspec.json.decode(value, type=LeaseHolder)
+            node_id, self.follows_web = holder.node_id, holder.web
         except msgspec.DecodeError:
             node_id = "unknown"
         if node_id != self._node_id:
+            advice = (
+                "That node is run by a `rungossip` without --no-web. If you meant it as a web"
+                " process of this node, stop that process, and give it this GOSSIP_DATA_DIR."
+                if self.follows_web
+                else "If it is a standby worker for that node, give it that node's GOSSIP_DATA_DIR."
+            )
             raise ConfigurationError(
                 f"GOSSIP_REDIS_PREFIX={self._prefix!r} is in use by node {node_id!r}. If this is a"
-                " separate node, give it another prefix. If it is a standby worker for that node,"
-                " give it that node's GOSSIP_DATA_DIR."
+                f" separate node, give it another prefix. {advice}"
             )
 
 
@@ -266,6 +297,16 @@ async def worker_address(redis: Redis, prefix: str) -> bytes | None:
     async with redis_timeout():
         # Our Redis clients don't decode responses, so the result is bytes.
         return cast("bytes | None", await redis.get(_key(prefix, "place")))
+
+
+async def last_worker(redis: Redis, prefix: str) -> LastWorker:
+    """Return what Redis knows about the node's last worker. Raises `RedisUnavailable`."""
+    async with redis_timeout():
+        # A released lease has no expiry time, so its TTL is negative, like that of a missing one.
+        left = await redis.pttl(_key(prefix, "lease"))
+        epoch, store = [await redis.get(_key(prefix, name)) for name in ("epoch", "store")]
+    number = int(epoch) if epoch and epoch.isdigit() else 0
+    return LastWorker(max(0, left), number, cast("bytes | None", store))
 
 
 async def is_vacant(redis: Redis, prefix: str) -> bool:

@@ -55,8 +55,13 @@ _log = get_logger()
 
 
 @asynccontextmanager
-async def by_lease(settings: NodeSettings, url: str) -> AsyncIterator[Election]:
-    """Yield an election that uses a lease in Redis, and release the lease afterwards."""
+async def by_lease(
+    settings: NodeSettings, url: str, *, web: bool = False
+) -> AsyncIterator[Election]:
+    """Yield an election that uses a lease in Redis, and release the lease afterwards.
+
+    Pass `web=True` in a web process, which may replace a missing worker but is never a standby.
+    """
     async with AsyncExitStack() as held:
         data_dir.prepare(settings)
         # Take a shared lock. Several workers can then use the directory, but a node without Redis
@@ -67,7 +72,7 @@ async def by_lease(settings: NodeSettings, url: str) -> AsyncIterator[Election]:
         identity = resolve(settings.node_id, settings.node_state_file, settings.data_dir)
         redis = await held.enter_async_context(open_redis(url))
         layer = await held.enter_async_context(open_layer(settings))
-        election = LeaseElection(settings, redis, layer, identity.node_id)
+        election = LeaseElection(settings, redis, layer, identity.node_id, web=web)
         held.push_async_callback(election.resign)
         yield election
 
@@ -76,7 +81,13 @@ class LeaseElection:
     """Implements `Election` with a lease in Redis."""
 
     def __init__(
-        self, settings: NodeSettings, redis: Redis, layer: RedisPubSubChannelLayer, node_id: str
+        self,
+        settings: NodeSettings,
+        redis: Redis,
+        layer: RedisPubSubChannelLayer,
+        node_id: str,
+        *,
+        web: bool = False,
     ) -> None:
         self._settings = settings
         self._redis = redis
@@ -89,6 +100,7 @@ class LeaseElection:
             f"{self._process}:{secrets.token_hex(4)}",
             node_id=node_id,
             term=settings.lease_term / 1000,
+            web=web,
         )
         self._outage = Outage("lease")
         self.why_lost = RUNS_ELSEWHERE
@@ -109,6 +121,10 @@ class LeaseElection:
         # term after it has stopped.
         connected = any(server.standbys for server in self._servers)
         return self._lease.held and self._lease.has_standby and connected
+
+    @property
+    def draining(self) -> bool:
+        return any(server.draining for server in self._servers)
 
     async def campaign(self) -> bool:
         try:
@@ -210,7 +226,9 @@ class LeaseElection:
             settings=settings,
         )
         remote, local = self._servers = server(secret), server()
-        standby = StandbyMonitor(self._lease, stood_by=self._lease.stood_by)
+        # If a web process has handed the node to its only worker, no standby has been lost.
+        stood_by = self._lease.stood_by and not self._lease.follows_web
+        standby = StandbyMonitor(self._lease, stood_by=stood_by)
 
         def complete(vitals: Vitals) -> Vitals:
             clients = remote.processes + local.processes
@@ -227,8 +245,9 @@ class LeaseElection:
         try:
             store = store_check.describe(settings, self._node_id, engine.incarnation)
             address = Address(epoch, announced, port, secret, store=store)
+            self._lease.store = msgspec.msgpack.encode(store)
             guard.address = msgspec.msgpack.encode(address)
-            engine.share(guard, lambda: standby.reasons, complete)
+            engine.share(guard, lambda: (*standby.reasons, *self._redis_reasons()), complete)
             # From now on the guard renews the lease.
             await cancel(*self._keeping)
             async with (
@@ -238,6 +257,12 @@ class LeaseElection:
                 yield
         finally:
             await remote.close()
+
+    def _redis_reasons(self) -> tuple[str, ...]:
+        # Wait until the lease has expired, so that one slow reply doesn't raise an alert.
+        if self._outage.lasts and not self._lease.held:
+            return (Problem.REDIS.reason("The worker can't renew its lease in Redis."),)
+        return ()
 
     async def resign(self) -> None:
         """Try to release the lease, so that a standby can acquire it immediately."""

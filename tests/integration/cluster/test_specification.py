@@ -1,6 +1,6 @@
 """Black-box tests of the specification's messages, variables, endpoints and health states.
 
-Each node consists of `daphne` and `manage.py rungossip --no-web`. The tests use only HTTP and
+Each node consists of `daphne`, a plain `manage.py rungossip` and Redis. The tests use only HTTP and
 `/ws`.
 
 The tests of messages and endpoints run twice: with short intervals, and with default settings. The
@@ -20,7 +20,7 @@ import pytest
 from tests.simulation.varied_settings import SPECIFICATION
 from tests.support.frame_recorder import FrameRecorder
 from tests.support.frames import pushed_in
-from tests.support.multi_process_node import ScaledNode
+from tests.support.multi_process_node import PlainNode, ScaledNode
 from tests.support.node_client import Client, Peer, dialed
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
@@ -54,7 +54,7 @@ class Pair(NamedTuple):
 def make(directory: Path, node_id: str, **settings: str) -> ScaledNode:
     # Use a long lease, so that a worker that a test pauses can continue afterwards.
     own = {"NODE_ID": node_id, "GOSSIP_LEASE_TERM": "60000"}
-    return ScaledNode(directory / node_id, web=1, workers=1, settings=own | settings)
+    return PlainNode(directory / node_id, own | settings)
 
 
 def announced(node: ScaledNode) -> str:

@@ -35,6 +35,7 @@ CASES: dict[str, tuple[dict[str, int], int, list[str]]] = {
     "a member reboots": ({ABSENT: 1}, 9, []),
     "a member does not return": ({ABSENT: 1}, 11, ["GossipMemberAbsent"]),
     "behind": ({'gossip_health_reason{kind="behind"}': 1}, 5, ["GossipTrouble"]),
+    "redis": ({'gossip_health_reason{kind="redis"}': 1}, 5, ["GossipTrouble"]),
     "differs": ({'gossip_health_reason{kind="differs"}': 1}, 5, ["GossipTrouble"]),
 }
 """Each case has a node's metrics, how many minutes they last, and the alerts that must fire."""

@@ -63,6 +63,11 @@ _BY_CLASS = {
 }
 """The reasons of the exceptions that have no `reason` attribute, if the status doesn't give one."""
 
+_PUT_HINT = (
+    'PUT /gossip/data/KEY takes the value itself as its JSON body, such as true or "Back soon".'
+    " A string needs the double quotes."
+)
+
 
 class BodyTooLarge(APIException):
     """The request body exceeds the size limit for this kind of request."""
@@ -73,6 +78,8 @@ class BodyTooLarge(APIException):
 
 class OutOfScope(PermissionDenied):
     """The token's scope doesn't allow the request. `key` is the forbidden key, if there is one."""
+
+    hint = "Ask the node's operator for a token that allows this request."
 
     def __init__(self, detail: str, key: str | None = None) -> None:
         super().__init__(detail)
@@ -87,7 +94,7 @@ class CompressedBody(UnsupportedMediaType):
 
 def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse | None:
     """Return the error response for an exception, or None if the exception has no HTTP status."""
-    message = str(error)
+    message, hint = str(error), getattr(error, "hint", "")
     headers: dict[str, str] = {}
     match error:
         case ValidationError():
@@ -99,6 +106,8 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
         case APIException():
             status, message = error.status_code, str(error.detail)
             headers = dict(getattr(error, "headers", {}))
+        case EntryFault(reason="value-json") if context["request"].method == "PUT":
+            status, hint = 400, _PUT_HINT
         case EntryFault():
             status = 413 if error.reason in {"value-size", "batch-size"} else 400
         case UnknownKey() | UnknownMember():
@@ -130,7 +139,7 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
     fields = _fields(error)
     if isinstance(error, getattr(context.get("view"), "inconclusive_errors", ())):
         fields["effect"] = "unknown"
-    return failure(status, message[:1].upper() + message[1:], headers=headers, **fields)
+    return failure(status, message[:1].upper() + message[1:], headers=headers, hint=hint, **fields)
 
 
 def _fields(error: Exception) -> dict[str, object]:

@@ -33,6 +33,10 @@ Peers and orchestrators connect from other machines, using host names that the n
 HEALTH = "/gossip/health"
 """The path of the health report. GET and HEAD requests for it may have any `Host` header."""
 NOT_LOCAL = "Only processes of this machine may ask, and not by a proxy: see GOSSIP_HTTP_ACCESS"
+NOT_LOCAL_HINT = (
+    "Send the request from the node's own machine, directly to localhost. To allow other clients,"
+    " the node's operator must change GOSSIP_HTTP_ACCESS."
+)
 
 CORS_HEADERS = {
     "Access-Control-Allow-Methods": "GET, HEAD, POST, PUT, DELETE",
@@ -70,7 +74,7 @@ class LocalCheck(_Middleware):
     async def __call__(self, request: HttpRequest) -> HttpResponseBase:
         if Client.of_request(request).is_local or request.path_info.removesuffix("/") in PROBES:
             return await self.get_response(request)
-        return failure(403, NOT_LOCAL)
+        return failure(403, NOT_LOCAL, hint=NOT_LOCAL_HINT)
 
 
 class HostCheck(_Middleware):

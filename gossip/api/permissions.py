@@ -39,7 +39,7 @@ from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 from gossip import services
 from gossip.api import policies
 from gossip.api.exceptions import RETRY_AFTER, OutOfScope
-from gossip.api.middleware import NOT_LOCAL, is_allowed_host
+from gossip.api.middleware import NOT_LOCAL, NOT_LOCAL_HINT, is_allowed_host
 from gossip.api.responses import empty, failure, retry_response
 from gossip.conf import NodeSettings
 from gossip.conf.tokens import UNLIMITED, Right, Rights, tokens_file
@@ -177,7 +177,7 @@ class RouteGuard:
         need = self._needs.get(request.method or "")
         must_be_local = node.local_http and need is not AccessLevel.PROBE
         if must_be_local and not Client.of_request(request).is_local:
-            return self._refuse(request, 403, NOT_LOCAL)
+            return self._refuse(request, 403, NOT_LOCAL, hint=NOT_LOCAL_HINT)
         if need is None:
             why = f'Method "{request.method}" not allowed.'
             return self._refuse(request, 405, why, self._allow)
@@ -189,7 +189,7 @@ class RouteGuard:
             }
             return self._refuse(request, 401, str(error), challenge)
         except PermissionDenied as error:
-            return self._refuse(request, 403, str(error))
+            return self._refuse(request, 403, str(error), hint=getattr(error, "hint", ""))
         except ConfigurationError:
             # The tokens file can't be loaded. This happens only in a Django site, which keeps
             # running when its node fails to start. The node's log has the details.
@@ -199,11 +199,17 @@ class RouteGuard:
         return None
 
     def _refuse(
-        self, request: HttpRequest, status: int, why: str, headers: Mapping[str, str] | None = None
+        self,
+        request: HttpRequest,
+        status: int,
+        why: str,
+        headers: Mapping[str, str] | None = None,
+        hint: str = "",
     ) -> HttpResponse:
         # A 404 comes from one of the project's permission classes. The path does exist.
         reason = "forbidden" if status == 404 else ""
-        refused = failure(status, why, headers={**self._headers, **(headers or {})}, reason=reason)
+        headers = {**self._headers, **(headers or {})}
+        refused = failure(status, why, headers=headers, reason=reason, hint=hint)
         _keep_from_caches(refused)
         return empty(status, refused.headers) if request.method == "HEAD" else refused
 
@@ -357,7 +363,7 @@ def _writer_rights(request: HttpRequest, node: NodeSettings) -> Rights:
     if _is_one_of(token, node.api_tokens):
         return UNLIMITED
     if _is_one_of(token, node.read_tokens):
-        raise PermissionDenied("This token can only read: writing needs one of GOSSIP_API_TOKENS")
+        raise OutOfScope("This token can only read: writing needs one of GOSSIP_API_TOKENS")
     if rights := _scoped_rights(token, node):
         return rights
     raise NotAuthenticated(

@@ -3,7 +3,9 @@
 `reason` and `effect` are meant for programs, so they are part of the public API. `hint` is advice
 for people, and its wording can change in any release.
 
-A new reason needs a hint here, and a row in the table of errors in `docs/reference/http.md`.
+A new reason needs a hint here, and a row in the table of errors in `docs/reference/http.md`. That
+hint must suit every error with the reason. To give more specific advice, pass `hint` to
+`error_json`, or raise an exception that has a `hint` attribute.
 """
 
 from typing import Any, Final, Literal, TypeAlias
@@ -20,9 +22,7 @@ HINTS: Final = {
     # The request is wrong.
     "invalid": (
         "Correct the request and send it again. Open /api/docs on the node to see what each"
-        " endpoint expects. For example, a `ttl` must be a number of seconds. If the request has a"
-        " body, the body must be valid JSON, with strings in double quotes, such as"
-        ' {"key": "banner", "value": "Hello"} for POST /gossip/data.'
+        " endpoint expects."
     ),
     "too-large": (
         "Send less data in each request. A value can be up to 128 KiB, and a batch up to 1 MiB."
@@ -54,10 +54,7 @@ HINTS: Final = {
         " gossipnode command and the Python client, set GOSSIP_TOKEN. If you already sent a token,"
         " check that it is correct."
     ),
-    "forbidden": (
-        "The node's access rules don't allow this request. Ask the node's operator for a token that"
-        " allows it, or to change the setting that the message mentions."
-    ),
+    "forbidden": "The node's access rules don't allow this request. Ask its operator for access.",
     "owner": "Only the node whose ID is in the key can write it. Send the write to that node.",
     "unproven": (
         "The other members can't verify this node's ID. Send the message through another node, or"
@@ -124,7 +121,7 @@ HINTS: Final = {
         " read the key before you retry."
     ),
 }
-"""The advice for each reason. Every reason that the node can report is listed here."""
+"""The default advice for each reason. Every reason that the node can report is listed here."""
 
 EFFECTS: Final[dict[str, Effect]] = {
     **dict.fromkeys(HINTS, "none"),
@@ -139,21 +136,6 @@ _FULL_DISK_ERRORS: Final = ("database or disk is full", "No space left on device
 _FULL_DISK_HINT: Final = (
     "The disk that holds the node's database is full. Free some space on it, and then retry. You"
     " don't need to restart the node."
-)
-_NOT_WEBSOCKET: Final = "This path speaks WebSocket"
-"""The start of the message for a plain HTTP request to `/ws`."""
-_NOT_WEBSOCKET_HINT: Final = (
-    "/ws is only for connections from other nodes. Clients use the paths under /gossip/, such as"
-    " /gossip/data/KEY. Open /api/docs on the node to see all paths."
-)
-_NOT_JSON: Final = (
-    "The value is not valid JSON: Input data was truncated",
-    "The value is not valid JSON: JSON is malformed",
-)
-"""How the message starts for a PUT request whose body is missing or isn't JSON."""
-_NOT_JSON_HINT: Final = (
-    'PUT /gossip/data/KEY takes the value itself as its JSON body, such as true or "Back soon".'
-    " A string needs the double quotes."
 )
 _PARTIAL_HINT: Final = "Some or all of the request may have taken effect."
 
@@ -173,18 +155,19 @@ _BY_STATUS: Final = {
 
 
 def hint_for(reason: str, message: str) -> str:
-    """Return the advice for an error with this reason and message, or "" for an unknown reason."""
+    """Return the default advice for an error, or "" for an unknown reason."""
     if reason == "journal" and any(words in message for words in _FULL_DISK_ERRORS):
         return _FULL_DISK_HINT
-    if reason == "unsupported" and message.startswith(_NOT_WEBSOCKET):
-        return _NOT_WEBSOCKET_HINT
-    if reason == "invalid" and message.startswith(_NOT_JSON):
-        return _NOT_JSON_HINT
     return HINTS.get(reason, "")
 
 
 def error_json(
-    status: int, message: str, reason: str = "", effect: Effect | None = None, **fields: Any
+    status: int,
+    message: str,
+    reason: str = "",
+    effect: Effect | None = None,
+    hint: str = "",
+    **fields: Any,
 ) -> bytes:
     """Return the body of an error response.
 
@@ -196,10 +179,11 @@ def error_json(
         message: What went wrong.
         reason: A key of `HINTS`. By default, it is derived from the status.
         effect: What the request changed. By default, this is the usual effect of the reason.
+        hint: What to do about the error. By default, this is the general advice for the reason.
         fields: Further fields of the body, such as `key`.
     """
     reason = reason or _BY_STATUS.get(status, "invalid" if status < 500 else "internal")
-    usual, hint = EFFECTS.get(reason, "unknown"), hint_for(reason, message)
+    usual, hint = EFFECTS.get(reason, "unknown"), hint or hint_for(reason, message)
     if effect == "unknown" and usual != "unknown":
         # The usual advice for `applied` would be wrong here, because it says not to retry.
         hint = f"{_PARTIAL_HINT} {hint if usual == 'none' else HINTS['unavailable']}"

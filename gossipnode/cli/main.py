@@ -95,7 +95,7 @@ def _usage_error(error: "typer.TyperException") -> str:
     if line.startswith("No such option"):
         advice = f"Run `{command} --help` to see the options. {_AFTER_DASHES}"
     elif line.startswith("No such command"):
-        advice = "Run `gossipnode --help` to see the commands, such as `get` and `set`."
+        advice = "Run `gossipnode --help` to see the commands, such as `run`, `get` and `set`."
     elif line.startswith("Got unexpected extra argument"):
         advice = f"Put quotes around an argument that contains spaces, or see `{command} --help`."
     elif "should be a valid number" in line or "is not a valid float" in line:

@@ -102,12 +102,13 @@ def _urls(url: str | Sequence[str] | None) -> list[httpx.URL]:
 def _url(text: str) -> httpx.URL:
     # Hide secrets in error messages, because the user may have passed a token as the URL.
     shown = without_secrets(text)
+    if re.search(r"\shttps?://", text):
+        advice = f"Separate several URLs with commas, as in {DEFAULT},http://localhost:3002."
+        raise BadRequest(f"{shown!r} isn't a valid URL. {advice}")
     try:
         url = httpx.URL(text)
     except httpx.InvalidURL as error:
         advice = f"Use a URL such as {DEFAULT}."
-        if re.search(r"\shttps?://", text):
-            advice = f"Separate several URLs with commas, as in {DEFAULT},http://localhost:3002."
         raise BadRequest(f"{shown!r} isn't a valid URL ({error}). {advice}") from None
     if url.scheme in {"ws", "wss"}:
         advice = "Only other nodes use the WebSocket URL. Use the node's HTTP address instead"

@@ -102,7 +102,6 @@ async def test_hint_says_when_disk_is_full(
         ),
         ("GET /ws", {}, "Clients use the paths under /gossip/"),
         ("DELETE /gossip/peers/0xme", {}, "ask another node to forget it"),
-        ("POST /gossip/data", {"json": {"key": "k", "value": 1, "ttl": "60s"}}, "of seconds"),
         ("GET /gossip/data", {"headers": {"Host": "other.example:3001"}}, "without the port"),
     ],
 )
@@ -190,3 +189,24 @@ async def test_gzip_middleware_leaves_error_editable_for_proxy(fake: FakeNode) -
     )
     response: Any = await GZipMiddleware(call_view)(request)
     assert b'"reason":"missing-key"' in response.content
+
+
+async def test_hint_for_missing_field_does_not_mention_ttl(client):
+    assert "ttl" not in (await client.post("/gossip/data", json={"value": 1})).json()["hint"]
+
+
+@pytest.mark.parametrize(
+    ("changes", "headers", "advice"),
+    [
+        ({"local_http": True}, {"Via": "proxy"}, "directly to localhost"),
+        ({}, {"Origin": "https://other.example"}, "Ask its operator"),
+        ({"read_tokens": frozenset({"reader"})}, {"Authorization": "Bearer reader"}, "a token"),
+    ],
+)
+async def test_hint_recommends_token_only_if_token_would_help(
+    configure, fake, changes, headers, advice
+):
+    body = (await configure(**changes).put("/gossip/data/k", json=1, headers=headers)).json()
+    assert body["reason"] == "forbidden"
+    assert advice in body["hint"]
+    assert ("token" in body["hint"]) == ("token" in advice)

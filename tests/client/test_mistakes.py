@@ -78,10 +78,10 @@ def test_batch_without_write_objects_shows_write(connect, server, writes):
 def test_hint_for_invalid_query_does_not_assume_body(node):
     response = httpx.get(f"{url(node)}/gossip/state?limit=many", trust_env=False)
     assert response.json()["reason"] == "invalid"
-    assert "If the request has a body" in response.json()["hint"]
+    assert "body" not in response.json()["hint"]
 
 
-@pytest.mark.parametrize("separator", [" ", "\n"])
+@pytest.mark.parametrize("separator", [" ", "\n", "/ "])
 def test_urls_separated_by_whitespace_error_says_to_use_commas(monkeypatch, separator):
     monkeypatch.setenv("GOSSIP_URL", f"http://localhost:3001{separator}http://localhost:3002")
     with pytest.raises(BadRequest, match="Separate several URLs with commas"):

@@ -86,4 +86,9 @@ class LinkView(NodeView):
             "This path speaks WebSocket. A proxy in between has to pass on the headers Upgrade and"
             " Connection"
         )
-        return failure(426, message, headers={"Upgrade": "websocket", "Connection": "upgrade"})
+        hint = (
+            "/ws is only for connections from other nodes. Clients use the paths under /gossip/,"
+            " such as /gossip/data/KEY. Open /api/docs on the node to see all paths."
+        )
+        headers = {"Upgrade": "websocket", "Connection": "upgrade"}
+        return failure(426, message, headers=headers, hint=hint)

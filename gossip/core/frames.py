@@ -75,7 +75,7 @@ class Frames:
         self._context.reject(link, fault.reason, str(fault))
         # Count the error towards closing the connection, unless a legacy peer may only have relayed
         # another node's malformed message.
-        if link.native or not isinstance(fault, EnvelopeFault):
+        if not (_may_be_legacy(link) and isinstance(fault, EnvelopeFault)):
             link.faults += 1
             if link.faults >= self._context.config.limits.faults:
                 why = (
@@ -94,7 +94,7 @@ class Frames:
         # A legacy (TypeScript) node sends all its data in one large frame, before we can tell what
         # kind of node it is. So on a connection that we opened, allow that frame size even if the
         # peer hasn't joined yet.
-        legacy = not link.native and (link.joined or link.dialed is not None)
+        legacy = _may_be_legacy(link)
         unauthenticated = self._admission.awaits_proof(link)
         if unauthenticated:
             max_size = limits.frame_of_stranger
@@ -130,6 +130,14 @@ class Frames:
         link.received = self._context.now.monotonic
         if link.joined and (member := self._table.get(link.peer or "")) is not None:
             self._table.on_frame(member)
+
+
+def _may_be_legacy(link: Link) -> bool:
+    """Return True if the peer has joined as a legacy node, or may be one that we connected to.
+
+    A legacy node that opens a connection sends its own `join` before anything else.
+    """
+    return not link.native and (link.joined or link.dialed is not None)
 
 
 def _is_ignored_relay(link: Link, message: Envelope) -> bool:

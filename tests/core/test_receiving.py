@@ -134,7 +134,8 @@ def test_too_many_invalid_frames_close_a_link() -> None:
 def test_invalid_envelopes_close_only_links_to_non_legacy_peers() -> None:
     subject = mesh(limits=Limits(faults=3))
     subject.legacy(3, "p")
-    subject.accept(4)
+    # A legacy node sends no `join` on a connection that it has accepted.
+    subject.reach(4, endpoint("q"))
     bad: tuple[object, ...] = (
         message("no such type", "a", {}),
         {"type": "join"},
@@ -254,3 +255,19 @@ def test_heartbeat_keeps_member_active_even_if_attacker_used_same_message_id() -
         subject.receive(1, beat)
         subject.wait(5.0)
     assert subject.statuses()["a"] == "active"
+
+
+def test_invalid_envelopes_close_accepted_connection_without_join():
+    subject = Subject(limits=Limits(faults=3))
+    subject.accept(1)
+    closes = [closed(subject.receive(1, b'{"type":"heartbeat"}')) for _ in range(3)]
+    assert closes == [{}, {}, {1: 4400}]
+
+
+def test_legacy_join_with_positive_ttl_is_logged_only_by_acceptor():
+    frame = legacy_join("x")
+    acceptor, initiator = Subject(), Subject()
+    acceptor.accept(1)
+    initiator.reach(1, endpoint("p"))
+    assert notices(acceptor.receive(1, frame | {"ttl": 5})) == [("input_refused", "not joined")]
+    assert notices(initiator.receive(1, frame | {"ttl": 5})) == []

@@ -130,3 +130,10 @@ def test_nodes_with_default_loopback_url_do_not_warn_of_shared_url():
     cluster.start()
     cluster.run(120)
     assert (cluster.statuses("n000"), warned(cluster)) == ({"n001": "active"}, [])
+
+
+def test_first_node_is_not_told_to_correct_own_url():
+    cluster, first, _ = with_copy()
+    cluster.run(60)
+    assert not cluster.notices("own_url")
+    assert "Correct the URL" not in str(reasons(first))

@@ -223,7 +223,7 @@ class LegacyNodes:
     def _join(self, link: Link, message: Envelope, record: PeerRecord) -> None:
         """Handle a legacy `join`, which is either the peer's own or forwarded from another node."""
         if link.peer is None:
-            if message.ttl is None:
+            if message.ttl is None or (message.ttl and link.dialed is None):
                 self._context.reject(link, "envelope", "a peer's own `join` must have a `ttl` of 0")
             # Decide whether this `join` describes the peer itself. If we opened the connection, the
             # `join` must contain the address that we dialed. On such a connection, a version 0.1

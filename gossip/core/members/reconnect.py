@@ -266,7 +266,8 @@ class Reconnector:
 
     def _on_own_url(self, url: str) -> None:
         """Handle a URL that turned out to lead back to this node."""
-        if url not in self._dials.own_urls:
+        # A cluster's first node connects to its own public URL on purpose (see `checks_own_url`).
+        if url not in self._dials.own_urls and url != self._config.gossip_endpoint:
             self._context.notice(NoticeKind.OWN_URL, url, explain_failure(url, OURSELVES))
         self._dials.led_back(url)
         # The URL may also lead to other nodes, as with a load balancer. If we know no active

@@ -34,6 +34,14 @@ _HEARTBEATS: Final = 3
 """The suspicion timeout divided by the heartbeat interval, when one is derived from the other."""
 _SHORTEST_TIMEOUT: Final = SHORTEST_IDLE_TIMEOUT * 1000
 """The shortest suspicion timeout that causes no warning, in milliseconds."""
+_PLAUSIBLE_TIMES: Final = {
+    **dict.fromkeys(("interval", "heartbeat_interval", "probe_interval", "drain_time"), 100),
+    "cleanup_timeout": 1_000,
+}
+"""The number of milliseconds below which each setting was probably meant as seconds.
+
+The suspicion timeout has its own warning, and the other time settings reject such small numbers.
+"""
 _OUR_PREFIXES: Final = ("GOSSIP_", "P2P_")
 _CLIENT_VARIABLES: Final = frozenset({"GOSSIP_TOKEN", "GOSSIP_URL"})
 """Variables of `gossipnode.client`, which may be set in the shell that starts a node."""
@@ -277,6 +285,19 @@ def likely_mistakes(environ: Mapping[str, str], node: NodeSettings) -> Iterator[
     yield from _url_warnings(environ, node)
     yield from _exposure_warnings(node)
     yield from _token_warnings(node)
+    yield from _time_warnings(environ, node)
+
+
+def _time_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
+    if node.suspicion_timeout_given and node.suspicion_timeout >= _SHORTEST_TIMEOUT:
+        # The operator evidently knows the unit, so any short intervals are deliberate.
+        return
+    for field, shortest in _PLAUSIBLE_TIMES.items():
+        if FIELDS[field].is_set(environ) and 0 < (time := getattr(node, field)) < shortest:
+            yield (
+                f"{FIELDS[field].name}={time} is in milliseconds, so it means {time / 1000:g}"
+                f" seconds. If you meant {time} seconds, set it to {time * 1000}."
+            )
     if (timeout := node.suspicion_timeout) < _SHORTEST_TIMEOUT:
         yield (
             f"GOSSIP_SUSPICION_TIMEOUT={timeout} is in milliseconds, so it means"
@@ -285,6 +306,23 @@ def likely_mistakes(environ: Mapping[str, str], node: NodeSettings) -> Iterator[
             f" {timeout} seconds, set it to {timeout * 1000}. Otherwise, set it to"
             f" {_SHORTEST_TIMEOUT:g} or more, or unset it."
         )
+
+
+def host_warning(node: NodeSettings, address: str) -> str | None:
+    """Return a warning if peers or clients can't use `address`, the IP address of `HOST`."""
+    peers = {place(url).host for url in node.bootstrap_peers if not names_loopback(url)}
+    if is_loopback(address) and not is_loopback(node.host) and peers - {node.host.lower()}:
+        return (
+            f"HOST={node.host} resolves to the loopback address {address}, so peers on other"
+            " machines can't connect to it. Set HOST=0.0.0.0, or correct the name in /etc/hosts."
+        )
+    if node.local_http and not is_loopback(address) and address not in EVERY_ADDRESS:
+        return (
+            "With GOSSIP_HTTP_ACCESS=local, clients must connect to localhost, but the node listens"
+            f" only on HOST={node.host}. Set HOST=0.0.0.0 (or :: for IPv6), or use tokens instead"
+            " of GOSSIP_HTTP_ACCESS."
+        )
+    return None
 
 
 def fixed_limits(node: NodeSettings) -> Iterator[str]:

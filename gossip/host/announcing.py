@@ -1,17 +1,21 @@
 """Tells the operator that the node is starting, that it is ready, and how healthy it is.
 
-Only the `ready` event goes to every log. The rest is written only to a terminal, because a program
-reads the same facts from other events and from the health check.
+Only the `ready` event and the warning about `HOST` go to every log. The rest is written only to a
+terminal, because a program reads the same facts from other events and from the health check.
 """
 
 import asyncio
 import logging
+import socket
+from contextlib import suppress
+from threading import Thread
 from typing import Final
 
 from gossip.conf import NodeSettings
+from gossip.conf.loading import host_warning
 from gossip.core.health import Problem, kind_of
 from gossip.core.stats import Overview
-from gossip.host.launch import Role
+from gossip.host.launch import Role, launch
 from gossip.runtime.console import ConsoleHandler, console
 from gossip.runtime.engine import Engine
 from gossip.runtime.tasks import Tasks
@@ -39,7 +43,11 @@ _log = get_logger()
 
 
 def announce_start(settings: NodeSettings, role: Role) -> None:
-    """Write the startup lines, if the log goes to a terminal."""
+    """Check `HOST` in the background, and write the startup lines if the log is a terminal."""
+    # Daphne doesn't listen on `HOST` if it was given a Unix socket or another endpoint.
+    if role.has_port and (role is not Role.WEB or launch().address):
+        # Use a daemon thread, so that a slow name server delays neither the start nor the exit.
+        Thread(target=_check_host, args=(settings,), daemon=True).start()
     if (terminal := console()) is None:
         return
     terminal.show_plain(f"Starting gossipnode {__version__}. Press Ctrl-C to stop it.")
@@ -47,6 +55,14 @@ def announce_start(settings: NodeSettings, role: Role) -> None:
     # In the other roles that have a port, the `listening` event gives the exact address.
     if role is Role.SIBLING:
         terminal.show_plain(f"Status page: {settings.public_url}/")
+
+
+def _check_host(settings: NodeSettings) -> None:
+    # The server itself reports a name that can't be resolved.
+    with suppress(OSError, UnicodeError):
+        address = settings.host if ":" in settings.host else socket.gethostbyname(settings.host)
+        if warning := host_warning(settings, address):
+            _log.warning("settings", detail=warning)
 
 
 def follow(engine: Engine, settings: NodeSettings, tasks: Tasks) -> None:

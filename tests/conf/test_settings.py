@@ -814,3 +814,25 @@ def test_example_token_causes_warning(token: str) -> None:
 def test_local_http_access_with_public_url_causes_warning_about_proxy_header() -> None:
     [warning] = settings(GOSSIP_HTTP_ACCESS="local", PUBLIC_URL="https://node.example").warnings
     assert "X-Forwarded-For" in warning
+
+
+@pytest.mark.parametrize("name", [each.name for each in VARIABLES if each.unit == "ms"])
+def test_time_in_seconds_causes_one_warning_or_error(name):
+    try:
+        [text] = settings(**{name: "60"}).warnings
+    except ConfigurationError as error:
+        text = str(error)
+    assert text.startswith(name)
+    assert "is in milliseconds" in text
+
+
+@pytest.mark.parametrize(
+    "environ",
+    [
+        {"GOSSIP_INTERVAL": "100", "GOSSIP_HEARTBEAT_INTERVAL": "200"},
+        {"GOSSIP_CLEANUP_TIMEOUT": "1000", "GOSSIP_DRAIN_TIME": "0"},
+        {"GOSSIP_INTERVAL": "10", "GOSSIP_SUSPICION_TIMEOUT": "90000"},
+    ],
+)
+def test_deliberately_short_times_cause_no_warning(environ):
+    assert settings(**environ).warnings == ()

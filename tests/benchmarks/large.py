@@ -14,6 +14,7 @@ from gossip.services import LIMITS
 from gossip.stores.location import SQLITE_FILE
 from gossipnode.client import Client, Write, in_batches
 from tests.benchmarks.case import Case, Figure, Unit, Values
+from tests.benchmarks.documents import document
 from tests.benchmarks.nodes import PATIENCE, key_count, settle, single, start
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
@@ -22,8 +23,7 @@ from tests.support.waiting import eventually
 KEYS = 1_000_000
 FEW = 10_000
 TOMBSTONES = 200_000
-VALUE = "x" * 198
-"""A value that is 200 bytes long when it is encoded as JSON."""
+VALUE = document(200)
 ROUNDS = 25
 BLOCK = 512
 """The size in bytes of the blocks that getrusage(2) counts."""
@@ -151,7 +151,7 @@ def _at_both_sizes(name: str, what: str, method: str) -> dict[str, Figure]:
 
 CASE = Case(
     "A million keys",
-    f"One node stores {KEYS:,} keys. Each key is 11 bytes long and has a value of 200 bytes. For"
+    f"One node stores {KEYS:,} keys. Each key is 11 bytes long and has an object of 200 bytes. For"
     f" comparison, a separate node stores {FEW:,} keys. The benchmark writes a new key before"
     " each request that lists or watches keys.",
     large,

@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from gossipnode.client import Client, Write, in_batches
 from tests.benchmarks.case import Case, Figure, Unit, Values
+from tests.benchmarks.documents import document
 from tests.benchmarks.http import Connection, get, post
 from tests.benchmarks.load import CONNECTIONS, SECONDS, requests, write
 from tests.benchmarks.nodes import PATIENCE, cluster, cpu, key_count, settle, start
@@ -24,8 +25,7 @@ from tests.support.node_process import ROOT, NodeProcess, clean_environment
 from tests.support.waiting import eventually
 
 KEYS = 200_000
-VALUE = "x" * 98
-"""A value that is 100 bytes long when it is encoded as JSON."""
+VALUE = document(100)
 SINGLE_KEYS = 300
 WATCHERS = 1_000
 CHANGES = 10
@@ -143,7 +143,7 @@ def command(nodes: Cluster, checkout: Path = ROOT) -> Cost:
     line = [NodeProcess.python, "-m", "gossipnode", "get", _FIRST_KEY, "--url", _url(nodes)]
     used, began = _children_seconds(), time.perf_counter()
     printed = subprocess.check_output(line, cwd=checkout, env=clean_environment(), text=True)
-    assert VALUE in printed, printed
+    assert VALUE["id"] in printed, printed
     return Cost(time.perf_counter() - began, _children_seconds() - used)
 
 
@@ -206,7 +206,7 @@ def _client(nodes: Cluster) -> Client:
 
 CASE = Case(
     "Reads and writes in a three-node cluster",
-    f"The benchmark first fills the cluster with {KEYS:,} keys, each with a value of 100 bytes."
+    f"The benchmark first fills the cluster with {KEYS:,} keys, each with an object of 100 bytes."
     " All clients connect to the same node. `Client` is the [Python client](clients/keys.md).",
     three_nodes,
     {

@@ -40,8 +40,12 @@ _encode = msgspec.json.Encoder().encode
 _encode_sorted = msgspec.json.Encoder(order="sorted").encode
 
 _BACKSLASH = ord("\\")
-_beyond_16_bits = re.compile(rb"[\xf0-\xf4]").search
+# Matches the last character above U+FFFF in an object's key. Each attempt stops at the next such
+# character, so that each byte is scanned only once.
+_key_beyond_16_bits = re.compile(rb'[\xf0-\xf4](?:[^"\\\xf0-\xf4]++|\\.)*+"\s*+:').search
 _DIGITS = bytes.maketrans(b"123456789", b"000000000")
+_NUMBER_STARTS = bytes.maketrans(b"123456789[,:-\t\n\r", b"0" * 9 + b" " * 7)
+"""Turns each digit into a zero, and each byte that can precede an integer's digits into a space."""
 # Matches large numbers as older releases stored them, such as `9007199254740992.0` and `1e18`.
 _maybe_shortened = re.compile(rb"\d(?:\.0|e1[6-9]|e20)(?!\d)").search
 # Matches strings and brackets. An unterminated string matches up to the end of the input, so that
@@ -56,16 +60,20 @@ _SAFE_DIGITS: Final = 15
 """A double can represent every integer with this many digits exactly."""
 
 # Matches integers that may exceed 2^53. To avoid common false matches, it skips digits that
-# directly follow a decimal point or a quote, and 16-digit numbers below 9e15, such as timestamps in
+# directly follow a decimal point, and 16-digit numbers below 9e15, such as timestamps in
 # microseconds.
-_has_large_integer = re.compile(rb'(?<![\d."])(?:9\d{15}|\d{17})').search
+_has_large_integer = re.compile(rb"(?<![\d.])(?:9\d{15}|\d{17})").search
 
 
-def _refuse_float(text: str) -> float:
-    raise ValueError(text)
+def _canonical_float(text: str) -> _Written:
+    """Parse a float, and prepare it so that msgspec encodes it as RFC 8785 requires."""
+    number: float = _decode(text)
+    # msgspec and JavaScript write the same digits, but differ in when and how they use an exponent.
+    return _held(number) if 1e-4 <= abs(number) < 1e15 else msgspec.Raw(rfc8785.dumps(number))
 
 
-_decode_without_floats = msgspec.json.Decoder(float_hook=_refuse_float).decode
+_decode_to_store = msgspec.json.Decoder(float_hook=lambda text: _written(_decode(text))).decode
+_decode_to_hash = msgspec.json.Decoder(float_hook=_canonical_float).decode
 
 
 def normalise(text: bytes, limits: Limits) -> bytes:
@@ -79,7 +87,8 @@ def normalise(text: bytes, limits: Limits) -> bytes:
         return _trimmed(text)
     if depth_exceeds(text, limits.depth):
         raise EntryFault("depth", f"the value is nested deeper than {limits.depth}")
-    compact = _with_safe_integers(text, _encode) or _encode(_with_numbers(parse(text), _written))
+    compact = _with_safe_integers(text, _decode_to_store, _encode)
+    compact = compact or _encode(_with_numbers(parse(text), _written))
     if len(compact) > limits.value and _maybe_beyond_safe(compact):
         # Writing large numbers in full must not push a value such as `[1e20,1e20,…]` over the size
         # limit, so fall back to exponent notation.
@@ -99,17 +108,18 @@ def _is_plain_string(text: bytes) -> bool:
     return text[:1] == b'"' == text[-1:] and _BACKSLASH not in text
 
 
-def _with_safe_integers(text: bytes, encode: Callable[[JSON], bytes]) -> bytes | None:
-    """Re-encode JSON if it is valid and all its numbers are safe integers. Otherwise, return None.
+def _with_safe_integers(
+    text: bytes, decode: Callable[[bytes], Any], encode: Callable[[Any], bytes]
+) -> bytes | None:
+    """Re-encode JSON if it is valid and none of its integers needs rounding, or else return None.
 
-    This is a fast path. msgspec writes safe integers exactly as JavaScript does, so there is no
-    need to traverse the value in Python. The check is cautious: any 16 digits in a row, even inside
-    a string, also give None.
+    This is a fast path. msgspec writes safe integers exactly as JavaScript does, and `decode`
+    converts the floats, so there is no need to traverse the value in Python.
     """
-    if _maybe_beyond_safe(text):
+    if _may_round(text):
         return None
     try:
-        return encode(_decode_without_floats(text))
+        return encode(decode(text))
     except (msgspec.DecodeError, ValueError, RecursionError):
         return None
 
@@ -139,8 +149,8 @@ def canonical(text: bytes) -> bytes:
         return text
     # msgspec sorts object keys by code point, and RFC 8785 sorts them by UTF-16 code unit. The two
     # orders can differ if a key has a character above U+FFFF.
-    same_order = b"\\u" not in text and (text.isascii() or not _beyond_16_bits(text))
-    if same_order and (written := _with_safe_integers(text, _encode_sorted)):
+    same_order = b"\\u" not in text and (text.isascii() or not _key_beyond_16_bits(text))
+    if same_order and (written := _with_safe_integers(text, _decode_to_hash, _encode_sorted)):
         return written
     value = parse(text)
     return rfc8785.dumps(_with_numbers(value, _held) if _maybe_beyond_safe(text) else value)
@@ -258,8 +268,13 @@ def _stored(digits: str) -> Decimal:
 
 
 def _may_round(given: bytes) -> bool:
-    # Run the cheap check for 16 digits first, because the regular expression is slow on long texts.
-    return _maybe_beyond_safe(given) and _has_large_integer(given) is not None
+    """Return whether valid JSON may contain an integer beyond 2^53, outside of its strings."""
+    # First look for 16 digits at a place where a number can start, which is much cheaper.
+    if b" 0000000000000000" not in b" " + given.translate(_NUMBER_STARTS):
+        return False
+    # Once the escaped quotes are gone, every second part between quotes is a string.
+    parts = given.replace(b"\\\\", b"").replace(b'\\"', b"").split(b'"')
+    return _has_large_integer(b"".join(parts[::2])) is not None
 
 
 def _may_repeat(given: bytes, normalised: bytes | None) -> bool:

@@ -1,5 +1,6 @@
 """Tests that the fast paths for encoding and hashing match the straightforward implementations."""
 
+import struct
 from collections.abc import Iterator
 from hashlib import sha256
 from random import Random
@@ -16,7 +17,7 @@ from gossip.core.replica.state import StateMap
 
 LIMITS = Limits(value=120, depth=3)
 CHARACTERS = (
-    *("a", "B", "e", "0", "-0", "1.5", "9" * 16, " ", "/", "[", "{", "\x7f"),
+    *("a", "B", "e", "0", "-0", "1.5", "9" * 16, " ", "/", "[", "{", ":", ",", "\x7f"),
     *("ä", "\u2028", "\ue000", "\uffff", "😀", "\U0010ffff"),
     *(r"\"", r"\\", r"\/", r"\n", r"\b", r"\u0000", r"\u001F", r"\u0041", r"\ud83d\ude00"),
 )
@@ -28,17 +29,37 @@ NUMBERS = (
 DAMAGE = b'"', b"\\", b",", b"\n", b"\xff", b"\xed\xa0\x80", rb"\ud800", b" "
 
 
+def number(rng):
+    sign = rng.choice(("", "-"))
+    match rng.randrange(7):
+        case 0:
+            return repr(struct.unpack("d", rng.randbytes(8))[0])
+        case 1:
+            return f"{sign}{rng.random() * 10 ** rng.randint(-9, 23)}"
+        case 2:
+            return (
+                f"{sign}{rng.getrandbits(rng.randint(1, 70))}.{rng.getrandbits(rng.randint(1, 90))}"
+            )
+        case 3:
+            # These can lie exactly between two shortest decimal representations.
+            return f"{sign}{rng.getrandbits(53) / 2 ** rng.randrange(12)}"
+        case 4:
+            return f"{sign}{rng.getrandbits(rng.randint(48, 66))}"
+        case _:
+            return rng.choice(NUMBERS)
+
+
 def json_text(rng: Random, depth: int = 0) -> str:
     def string() -> str:
         return f'"{"".join(rng.choices(CHARACTERS, k=rng.randrange(3)))}"'
 
     items = range(rng.randrange(4))
-    comma = rng.choice((",", ", "))
+    comma = rng.choice((",", ", ", ",\n", ",\t", ",\r"))
     match rng.randrange(6 if depth <= LIMITS.depth else 3):
         case 0:
             return string()
         case 1:
-            return rng.choice(NUMBERS)
+            return number(rng)
         case 2:
             return rng.choice(("null", "true", "false", "7"))
         case 3:
@@ -47,10 +68,10 @@ def json_text(rng: Random, depth: int = 0) -> str:
             return f"{{{comma.join(f'{string()}:{json_text(rng, depth + 1)}' for _ in items)}}}"
 
 
-def texts() -> Iterator[bytes]:
+def texts(count=10_000) -> Iterator[bytes]:
     rng = Random(1)
     yield from (b'"', b'"a","b"', b'"%b"' % (b"x" * (LIMITS.value - 1)))
-    for _ in range(10_000):
+    for _ in range(count):
         text = json_text(rng).encode()
         at = rng.randrange(len(text) + 1)
         yield text if rng.random() < 0.8 else text[:at] + rng.choice(DAMAGE) + text[at:]
@@ -61,7 +82,7 @@ def results() -> list[tuple[bytes, ...] | str]:
         try:
             normal = canonical_json.normalise(text, LIMITS)
         except EntryFault as fault:
-            return fault.reason
+            return f"{fault.reason}: {fault}"
         return text, normal, canonical_json.canonical(normal), canonical_json.canonical(text)
 
     return [result(text) for text in texts()]
@@ -72,10 +93,23 @@ def test_json_fast_paths_give_same_output_and_errors_as_slow_path(
 ) -> None:
     fast = results()
     monkeypatch.setattr(canonical_json, "_is_plain_string", lambda _text: False)
-    monkeypatch.setattr(canonical_json, "_with_safe_integers", lambda _text, _encode: None)
+    monkeypatch.setattr(canonical_json, "_with_safe_integers", lambda *_: None)
     for ours, plain in zip(fast, results(), strict=True):
         assert ours == plain
-    assert {"depth", "value-json", "value-size"} < set(fast)
+    assert {"depth", "value-json", "value-size"} == {
+        each.partition(":")[0] for each in fast if isinstance(each, str)
+    }
+
+
+@pytest.mark.parametrize(
+    "value",
+    ["0.25", repr(1 / 3), "1e-9", '"Sale 🎉"', '"order 1234567890123456789"', "1798913777346000"],
+)
+def test_everyday_values_are_not_traversed_in_python(monkeypatch, value):
+    text = f'{{"b":{value},"a":1}}'.encode()
+    expected = rfc8785.dumps(canonical_json.parse(text))
+    monkeypatch.delattr(canonical_json, "parse")
+    assert canonical_json.canonical(canonical_json.normalise(text, LIMITS)) == expected
 
 
 def entries(rng: Random, count: int) -> Iterator[Entry]:

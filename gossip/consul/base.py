@@ -24,7 +24,7 @@ _IGNORED_OPTIONS: Final = frozenset(
     {"cached", "consistent", "leader", "max_stale", "stale"}
     | {"merge-central-config", "near", "pretty"}
 )
-"""Options that reads can safely ignore, because they don't affect which data is returned.
+"""Options that are safe to ignore, because they don't affect which data is read or written.
 
 In Consul, they choose the responding server, service mesh defaults, sort order or indentation.
 """
@@ -62,7 +62,7 @@ class ConsulView(NodeView):
             *(("index",) if method == "GET" else ()),
         }
         for name, values in request.GET.lists():
-            if method == "GET" and _is_ignored(name, values):
+            if _is_ignored(name, values):
                 continue
             if name in {"acquire", "release"}:
                 raise UnsupportedFeature("sessions and locks")
@@ -170,7 +170,7 @@ def integer(request: Request, name: str) -> int | None:
 
 
 def _is_ignored(name: str, values: list[str]) -> bool:
-    """Return True if a read can ignore this option without returning the wrong data."""
+    """Return True if a request can ignore this option without reading or writing the wrong data."""
     return name in _IGNORED_OPTIONS or (name in _IGNORED_IF_EMPTY and not any(values))
 
 

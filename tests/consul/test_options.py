@@ -27,10 +27,14 @@ async def test_read_ignores_harmless_options_and_rejects_filters(
 
 
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
-async def test_query_option_that_is_ignored_on_reads_fails_with_501_on_writes(
-    client: httpx.AsyncClient, method: str
-) -> None:
-    assert (await client.request(method, "/v1/kv/k?near=_agent")).status_code == 501
+async def test_write_ignores_harmless_options_and_rejects_filters(client, fake, method):
+    fake.hold(entry := Entry("k", 5, b"1"))
+    for option in NARROWING:
+        assert (await client.request(method, f"/v1/kv/k?{option}")).status_code == 501
+    assert await fake.held() == [entry]
+    response = await client.request(method, f"/v1/kv/k?{IGNORED}", content=b"new")
+    assert (response.status_code, response.json()) == (200, True)
+    assert (await client.get("/v1/kv/k?raw")).content == (b"new" if method == "PUT" else b"")
 
 
 @pytest.mark.parametrize(

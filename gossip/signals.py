@@ -137,9 +137,7 @@ async def send_changes(
             late = late or (after is None and not (await services.aoverview()).complete)
             async with services.watch(kinds=kinds, after=after) as changes:
                 missed = (late or has_read()) if after is None else not changes.resumed
-                if missed:
-                    await _send_current_state(kinds)
-                after = changes.start
+                after = await _send_current_state(kinds, changes) if missed else changes.start
                 begun()
                 async for change in changes:
                     await _send(change)
@@ -188,13 +186,15 @@ async def _send_received(items: Iterable[Message | Gap | None]) -> None:
         await asyncio.sleep(0)
 
 
-async def _send_current_state(kinds: set[ChangeKind]) -> None:
-    """Send signals for the active members and all entries, in place of missed changes."""
+async def _send_current_state(kinds: set[ChangeKind], changes: services.Watch) -> str:
+    """Send signals for the active members and all entries, in place of missed changes.
+
+    Returns the ID from which the watch can be resumed.
+    """
     await sync_to_async(close_old_connections)()
     if ChangeKind.PEER_JOINED in kinds:
         await _send_members()
-    if kinds & _DATA_KINDS:
-        await _send_entries()
+    return await _send_entries(changes) if kinds & _DATA_KINDS else changes.start
 
 
 async def _send_members() -> None:
@@ -208,13 +208,30 @@ async def _send_members() -> None:
         )
 
 
-async def _send_entries() -> None:
+async def _send_entries(changes: services.Watch) -> str:
+    """Send signals for all entries and for new changes, and return the watch's last position.
+
+    New changes are sent between the entries. If they waited until the end, they could overflow the
+    watch, and all entries would have to be sent again.
+    """
+    after = changes.start
+    changed: set[str | None] = set()
     # A partial listing is enough, because the watch reports the remaining keys as they arrive.
     async for entries in aslices_of(Listing(tombstones=True, partial=True)):
         # Report an expired key as deleted, as a watch does. The listing can still include the
         # expired value, and no further notification is sent when a tombstone replaces that value.
         for entry in map(tombstone_if_expired, entries):
-            await entry_changed.asend_robust(None, key=entry.key, entry=entry)
+            # Send only what is already queued, so that continuous writes can't stop the listing.
+            unread = changes.unread
+            while unread > 0 and changes.has_changes:
+                for change in await changes.batch():
+                    await _send(change)
+                    changed.add(change.key)
+                    after, unread = change.id, unread - change.size
+            # Skip a key that the watch has reported, because the listed entry may be older.
+            if entry.key not in changed:
+                await entry_changed.asend_robust(None, key=entry.key, entry=entry)
+    return after
 
 
 async def _send(change: Change) -> None:

@@ -174,3 +174,48 @@ async def test_signals_are_sent_for_received_and_missed_messages(
         sending.cancel()
         message_received.disconnect(received)
         messages_missed.disconnect(missed)
+
+
+@pytest.mark.usefixtures("node")
+async def test_writes_during_replay_cause_no_second_replay_and_no_stale_signal(
+    received, monkeypatch
+):
+    """Together, the writes exceed the watch's limit. They change a key that is already listed."""
+    monkeypatch.setattr(watch, "QUEUED", 5_000)
+    keys = [f"item/{number:02}" for number in range(20)]
+    await services.abatch([services.Write(key, "old") for key in [*keys, "report"]])
+
+    async def rewrite(key, **_):
+        if key in keys:
+            await services.aset("report", key * 200)
+
+    entry_changed.connect(rewrite)
+    replayed = asyncio.Event()
+    sending = asyncio.create_task(send_changes(replayed.set, has_read=lambda: True))
+    try:
+        await until(replayed.is_set)
+        await services.aset("end", 1)
+        await until(lambda: ("end", 1) in received)
+    finally:
+        sending.cancel()
+        entry_changed.disconnect(rewrite)
+    assert services.watch_counts().dropped == 0
+    assert [key for key, _ in received if key in keys] == keys
+    assert dict(received)["report"] == keys[-1] * 200
+
+
+@pytest.mark.usefixtures("node")
+async def test_replay_finishes_during_continuous_writes(received):
+    await services.abatch([services.Write(key, 0) for key in "abc"])
+
+    async def rewrite(key, entry, **_):
+        if key == "a":
+            await services.aset("a", entry.data + 1)
+
+    entry_changed.connect(rewrite)
+    sending = asyncio.create_task(send_changes(has_read=lambda: True))
+    try:
+        await until(lambda: ("c", 0) in received)
+    finally:
+        sending.cancel()
+        entry_changed.disconnect(rewrite)

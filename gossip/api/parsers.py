@@ -21,6 +21,7 @@ from django.http import HttpRequest
 from rest_framework.exceptions import ParseError, UnsupportedMediaType
 
 from gossip.api.exceptions import BodyTooLarge, CompressedBody
+from gossip.api.throttling import pace_write
 from gossip.core.replica.canonical_json import depth_exceeds
 from gossip.core.replica.entries import MAX_VERSION
 from gossip.core.spelling import suggestion
@@ -139,11 +140,12 @@ def body(request: HttpRequest, max_bytes: int = MAX_BODY) -> bytes:
     return text
 
 
-def write(request: HttpRequest) -> WriteBody:
-    """Parse the body of `POST /gossip/data`, which is JSON or a form."""
+async def write(request: HttpRequest) -> WriteBody:
+    """Parse the body of `POST /gossip/data`, which is JSON or a form. Large bodies take turns."""
     if media_type(request) == FORM_MEDIA_TYPE:
-        return _form_write(request)
+        return await _form_write(request)
     text = body(request)
+    await pace_write(len(text))
     if depth_exceeds(text, LIMITS.depth + 1):
         raise ParseError(f"The value is nested deeper than {LIMITS.depth}")
     return decoded(text, _decode_write, WriteBody)
@@ -249,7 +251,7 @@ def etags(header: str) -> frozenset[str]:
     return frozenset(_find_etags(header))
 
 
-def _form_write(request: HttpRequest) -> WriteBody:
+async def _form_write(request: HttpRequest) -> WriteBody:
     """Parse a form that was posted to `/gossip/data`. Its `value` field becomes a JSON string.
 
     Raises a DRF exception if the form is invalid, or if the node has no tokens configured.
@@ -263,6 +265,7 @@ def _form_write(request: HttpRequest) -> WriteBody:
     if not settings.GOSSIP.has_tokens:
         why = f"{NOT_JSON}; a form needs a bearer token of GOSSIP_API_TOKENS"
         raise UnsupportedMediaType(FORM_MEDIA_TYPE, why)
+    await pace_write(len(body))
     fields = _form_fields(body, (request.content_params or {}).get("charset", "utf-8").lower())
     for name in ("key", "value"):
         if name not in fields:

@@ -1,10 +1,11 @@
-"""Throttles large batches of writes and of messages, so that they do not starve the node.
+"""Throttles large writes, batches and messages, so that they do not starve the node.
 
 Validating a megabyte of values is slow, and runs in the node's event loop. Many such requests in
 one iteration of the loop would stop the node from responding to its peers.
 """
 
 import asyncio
+from dataclasses import dataclass, field
 from typing import Final
 from weakref import WeakKeyDictionary
 
@@ -17,8 +18,39 @@ THROTTLE_TIMEOUT: Final = 3.0
 
 This is well below the Python client's default timeout of 10 seconds.
 """
+QUEUED_WRITES: Final = 24 * 1_048_576
+"""The limit on the total size of the single writes that wait in `pace_write`, in bytes."""
+
+
+@dataclass
+class _WaitingWrites:
+    lock: asyncio.Lock = field(default_factory=asyncio.Lock)
+    size: int = 0
+
 
 _locks: Final = WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]()
+_writes: Final = WeakKeyDictionary[asyncio.AbstractEventLoop, _WaitingWrites]()
+
+
+async def pace_write(size: int) -> None:
+    """Wait for a turn to validate a single write, whose body of `size` bytes has fully arrived.
+
+    At most one large write proceeds in each iteration of the event loop. A single write is much
+    smaller than a batch can be, so it needs neither the pause nor the timeout of `throttle`.
+    Raises `WriteRefused` immediately if the queue is full.
+    """
+    if size <= SMALL:
+        return
+    waiting = _writes.setdefault(asyncio.get_running_loop(), _WaitingWrites())
+    if waiting.size + size > QUEUED_WRITES:
+        detail = "Too many large writes are waiting, so nothing was written. Try again later."
+        raise WriteRefused("overloaded", detail)
+    waiting.size += size
+    try:
+        async with waiting.lock:
+            await asyncio.sleep(0)
+    finally:
+        waiting.size -= size
 
 
 async def throttle(size: int, refusal: type[SendRefused | WriteRefused]) -> None:

@@ -11,7 +11,7 @@ from rest_framework.exceptions import ParseError
 from rest_framework.request import Request
 
 from gossip import services
-from gossip.api import parsers, permissions
+from gossip.api import parsers, permissions, throttling
 from gossip.api.permissions import AccessLevel, require_right, rights_of
 from gossip.api.responses import json_text
 from gossip.consul.base import QueryView, UnsupportedFeature, integer
@@ -76,8 +76,10 @@ class KvView(QueryView):
         if "Transfer-Encoding" in request.headers and not hasattr(request, "scope"):
             # Under WSGI, Django would treat a chunked body as empty.
             raise UnsupportedFeature("a body without Content-Length under WSGI")
+        body = parsers.raw_body(request)
+        await throttling.pace_write(len(body))
         try:
-            text = parsers.raw_body(request).decode()
+            text = body.decode()
         except UnicodeDecodeError:
             raise UnsupportedFeature("values that are not UTF-8") from None
         return await _written(services.aset(self.key, text, only_if=_condition(request)))

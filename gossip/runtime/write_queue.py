@@ -4,6 +4,9 @@ Large batches of writes are committed one at a time, and pause while a connectio
 Otherwise, one commit could overflow the queue of a connection or a watcher, and an import would
 produce data faster than the peers can receive it. The next batch can start as soon as the previous
 one is committed, so several batches can wait for replication at the same time.
+
+Large single writes have a queue of their own, and are committed a few at a time. A small write or a
+batch therefore never waits for a whole burst of them.
 """
 
 import asyncio
@@ -31,10 +34,14 @@ SMALL_KEYS: Final = 50
 Small batches skip the lock that serializes large ones. A batch of several keys also counts as large
 if its total size exceeds the limit for a single value.
 """
+SMALL_VALUE: Final = 16_384
+"""The most bytes that the value of a single write can have and still count as small."""
+LARGE_VALUES_AT_ONCE: Final = 8
+"""How many large single writes can share a commit. Together, they equal one maximum-size batch."""
 LARGE_WAITING: Final = 100
 """The limit on the total size of pending large batches, as a multiple of the maximum batch size.
 
-Further large batches are rejected as `overloaded`.
+Large single writes count too. Further large writes and batches are rejected as `overloaded`.
 """
 SUBMITTED: Final = 128 * 1_048_576
 """The limit in bytes for all writes that were submitted to the node and have no reply yet.
@@ -100,8 +107,9 @@ class WriteQueue:
         """
         self._request_ids = count(1)
         self._large_lock = asyncio.Lock()
-        self._lock_holder: tuple[RequestId, asyncio.Future[None]] | None = None
-        """The ID of the large batch that holds `_large_lock`, and a future to await its commit."""
+        self._large_value_slots = asyncio.Semaphore(LARGE_VALUES_AT_ONCE)
+        self._commits: dict[RequestId, asyncio.Future[None]] = {}
+        """A future to await the commit of each request that holds the lock or one of the slots."""
         self._large_bytes = 0
         """The total size in bytes of all pending large batches, as estimated by `_weight`."""
         self._open = True
@@ -123,7 +131,11 @@ class WriteQueue:
         written.
         """
         wanted = self.copies if copies is None else copies
-        if len(writes) == 1 or (len(writes) <= SMALL_KEYS and batch_size(writes) <= _LIMITS.value):
+        if len(writes) == 1:
+            small = len(writes[0].value or b"") <= SMALL_VALUE
+        else:
+            small = len(writes) <= SMALL_KEYS and batch_size(writes) <= _LIMITS.value
+        if small:
             reply = await self._replies[self._submit_batch(writes, wanted)]
         else:
             reply = await self._write_large(writes, wanted)
@@ -137,8 +149,8 @@ class WriteQueue:
         for request in requests:
             if request in self._replies:
                 self._awaiting_copies.add(request)
-                if self._lock_holder is not None and self._lock_holder[0] == request:
-                    self._lock_holder[1].set_result(None)
+                if request in self._commits:
+                    self._commits[request].set_result(None)
 
     def reply(self, effect: Reply) -> None:
         """Pass the node's reply to the writer that waits for it."""
@@ -187,8 +199,9 @@ class WriteQueue:
         weight = _weight(writes)
         self._large_bytes += weight
         try:
-            async with self._large_lock:
-                await self._let_links_drain(PAUSE * weight / _LIMITS.batch_bytes)
+            async with self._large_lock if len(writes) > 1 else self._large_value_slots:
+                if len(writes) > 1:
+                    await self._let_links_drain(PAUSE * weight / _LIMITS.batch_bytes)
                 reply = await self._commit(self._submit_batch(writes, copies))
             return await reply
         finally:
@@ -198,14 +211,14 @@ class WriteQueue:
         """Wait until the batch is committed or has a reply, and return the future for its reply."""
         reply = self._replies[request]
         committed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._lock_holder = request, committed
+        self._commits[request] = committed
         try:
             await asyncio.wait((reply, committed), return_when=asyncio.FIRST_COMPLETED)
         except asyncio.CancelledError:
             reply.cancel()
             raise
         finally:
-            self._lock_holder = None
+            del self._commits[request]
         return reply
 
     def _submit_batch(self, writes: Sequence[KeyWrite | Entry], copies: Copies) -> RequestId:

@@ -4,6 +4,7 @@ from io import BytesIO
 from urllib.parse import quote
 
 import msgspec
+from asgiref.sync import async_to_sync
 from django.core.handlers.asgi import ASGIRequest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -29,7 +30,7 @@ def test_a_percent_encoded_key_comes_back_unchanged(key: str, slash: str, shy: b
 def status_of(body: bytes) -> int:
     request = ASGIRequest(scope("POST", b"/gossip/data", headers=JSON), BytesIO(body))
     try:
-        parsers.write(request)
+        async_to_sync(parsers.write)(request)
     except APIException as refusal:
         return refusal.status_code
     return 201
@@ -44,4 +45,4 @@ def test_corrupted_body_is_parsed_or_rejected_with_400(at: int, cut: int, junk: 
 def test_parsed_value_equals_sent_value(value: object) -> None:
     body = b'{"value": %b, "key": "k"}' % msgspec.json.encode(value)
     request = ASGIRequest(scope("POST", b"/gossip/data", headers=JSON), BytesIO(body))
-    assert parse(bytes(parsers.write(request).value)) == value
+    assert parse(bytes(async_to_sync(parsers.write)(request).value)) == value

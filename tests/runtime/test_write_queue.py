@@ -105,3 +105,19 @@ async def test_cancelled_write_counts_towards_memory_limit_until_node_has_handle
     for each in asked[1:]:
         writers.reply(Reply(each.request))
     await asyncio.gather(*tasks[1:])
+
+
+async def test_small_write_and_batch_overtake_burst_of_large_single_writes():
+    submitted = []
+    queue = WriteQueue(submitted.append, lambda _: None, lambda: False, max_pending=1_000)
+    large = [KeyWrite(f"k{number}", b"1" * 100_000) for number in range(20)]
+    requests = [*((write,) for write in large), (KeyWrite("small", b"1"),), tuple(large[:2])]
+    tasks = [asyncio.create_task(queue.write(writes, copies=2)) for writes in requests]
+    await asyncio.sleep(0)
+    assert [event.writes for event in submitted] == requests[:8] + requests[-2:]
+    # The next writes start after the commit, without waiting for peers to store their copies.
+    queue.committed(event.request for event in submitted)
+    await until(lambda: len(submitted) == 18)
+    queue.fail_pending()
+    errors = await asyncio.gather(*tasks, return_exceptions=True)
+    assert {error.reason for error in errors[8:20]} == {"stopping"}

@@ -19,7 +19,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from gossip import services
-from gossip.api import batches, parsers, permissions, warnings
+from gossip.api import batches, parsers, permissions, throttling, warnings
 from gossip.api.permissions import AccessLevel, require_right, require_unscoped, rights_of
 from gossip.api.responses import (
     acknowledged,
@@ -67,7 +67,7 @@ class DataView(NodeView):
 
     async def post(self, request: Request) -> HttpResponseBase:
         """Write a key."""
-        parsed = parsers.write(request)
+        parsed = await parsers.write(request)
         require_right(request, "write", parsed.key)
         only_if = parsers.condition(request, parsed.if_version)
         copies = None if parsed.copies is msgspec.UNSET else parsed.copies
@@ -115,6 +115,7 @@ class KeyView(NodeView):
         name = parsers.key_in_path(request, key)
         require_right(request, "write", name)
         value = msgspec.Raw(parsers.body(request))
+        await throttling.pace_write(len(value))
         return await _set(name, value, options.lifetime, only_if, parsers.copies(request.GET))
 
     async def delete(self, request: Request, key: str) -> HttpResponseBase:

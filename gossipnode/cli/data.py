@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from gossipnode.client import Change, Client, Copies, Entry
 
 _RUN_AGAIN: Final = "Run the same command again to delete any remaining keys."
+_NO_INPUT: Final = "VALUE was omitted, and standard input had no data."
 _EQUALS_IN_KEY: Final = (
     "The whole argument, including the `=`, is used as the key. To give a key and a value, separate"
     " them with a space: `gossipnode set KEY VALUE`."
@@ -123,8 +124,8 @@ def _read_value(key: str) -> str:
         )
         return read_input()
     value = read_input()
-    if "=" in key and not value:
-        print_stderr(f"The value is empty. {_EQUALS_IN_KEY}")
+    if not value:
+        print_stderr(f"The value is empty. {_EQUALS_IN_KEY if '=' in key else _NO_INPUT}")
     return value
 
 

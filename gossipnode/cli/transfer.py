@@ -42,7 +42,7 @@ from gossipnode.client import (
 )
 from gossipnode.client.batches import Checked, Export, check
 from gossipnode.client.endpoints import json_text
-from gossipnode.client.errors import with_hint
+from gossipnode.client.errors import as_sentence, with_hint
 
 FEW: Final = 100
 """To find out which of an import's keys exist, look up each one if there are at most this many.
@@ -50,6 +50,7 @@ Listing their common prefix could return a million other keys.
 """
 _LONGEST_TTL: Final = 3_155_760_000
 """The longest TTL that a node accepts, in seconds (100 years)."""
+_UNCHECKED: Final = "this import may delete keys or skip edited values without naming them"
 
 
 def transfer(name: str, given: Namespace) -> None:
@@ -129,14 +130,35 @@ def _import(client: Client, plan: ImportPlan, copies: Copies | None) -> str:
     elif not plan.merges and not plan.options.overwrite:
         _compare_values(client, plan)
     if plan.options.dry_run:
+        plan.review()
         return plan.print_dry_run()
     sender = _Sender(client, plan, copies)
     try:
+        if plan.merges and plan.spool:
+            _review_merge(client, plan)
         changed = sender.send_all()
     except BaseException as error:
         print_stderr(sender.describe_failure(error))
         raise
     return plan.finish(changed)
+
+
+def _review_merge(client: Client, plan: ImportPlan) -> None:
+    """Report what a merge will delete, or raise `GossipError` if the export was edited.
+
+    A node may accept a merge although we can't read its data, so that causes only a warning.
+    """
+    try:
+        for entry, held in _with_held(client, plan):
+            plan.compare(entry, held)
+    except ClientError as error:
+        # If the merge would fail too, for example because of a wrong token, report only that error.
+        client.check_writable(merge=True)
+        print_stderr(
+            f"warning: Can't compare the file with the node's data, so {_UNCHECKED}."
+            f" {as_sentence(error)}"
+        )
+    plan.review()
 
 
 def _check_merge(client: Client, plan: ImportPlan) -> None:
@@ -222,16 +244,28 @@ def _compare_versions(client: Client, plan: ImportPlan) -> str | None:
     whose entry isn't validly signed by its owner, or None if there is no such key.
     """
     forged, wall = None, int(time.time() * 1_000)
-    lines = client.export(_common_prefix(*plan.spool.span()), partial=True)
-    for line in Progress("compared").through(lines):
-        if _is_entry(line):
-            held = decode_entry(line, Limits())
-            if (entry := plan.spool.get(held.key)) is not None:
-                plan.compare(entry, held)
-                if forged is None and is_forged(entry, held, wall):
-                    forged = entry.key
+    for entry, held in _with_held(client, plan):
+        plan.compare(entry, held)
+        if forged is None and is_forged(entry, held, wall):
+            forged = entry.key
     unsigned = (entry.key for entry in plan.spool.entries(OWNED) if is_forged(entry, None, wall))
     return forged or next(unsigned, None)
+
+
+def _with_held(client: Client, plan: ImportPlan) -> Iterator[tuple[Entry, Entry]]:
+    """Yield the plan's entry and the node's entry for each key that both of them have."""
+    limits, export = Limits(), Export(_common_prefix(*plan.spool.span()), partial=True)
+    lines = client._export(export)  # noqa: SLF001  # only this command needs the header
+    for line in Progress("compared").through(lines):
+        if _is_entry(line):
+            held = decode_entry(line, limits)
+            if (entry := plan.spool.get(held.key)) is not None:
+                yield entry, held
+    if export.stale:
+        print_stderr(
+            f"warning: The node's data may be out of date (Gossip-Stale: {export.stale}), so"
+            f" {_UNCHECKED}."
+        )
 
 
 def _compare_values(client: Client, plan: ImportPlan) -> None:

@@ -157,7 +157,9 @@ def test_import_fails_for_missing_source_or_unmatched_prefix(
 
 
 @contextmanager
-def failing_node(*answers: tuple[int, Any] | None) -> Iterator[tuple[str, list[Any]]]:
+def failing_node(
+    *answers: tuple[int, Any] | None, stale: str = ""
+) -> Iterator[tuple[str, list[Any]]]:
     """Start a fake node that sends `answers` in order, and yield its URL and the bodies it gets.
 
     An answer of None closes the connection without a response.
@@ -170,6 +172,8 @@ def failing_node(*answers: tuple[int, Any] | None) -> Iterator[tuple[str, list[A
                 status, body = answer
                 self.send_response(status)
                 self.send_header("Content-Type", "application/json")
+                if stale:
+                    self.send_header("Gossip-Stale", stale)
                 self.end_headers()
                 self.wfile.write(body if isinstance(body, bytes) else json.dumps(body).encode())
 
@@ -186,6 +190,39 @@ def failing_node(*answers: tuple[int, Any] | None) -> Iterator[tuple[str, list[A
             yield f"http://127.0.0.1:{server.server_port}", bodies
         finally:
             server.shutdown()
+
+
+def exported(*entries):
+    """Return a node's response to an export request."""
+    lines = (json.dumps(each, separators=(",", ":")) + "\n" for each in export_of(*entries))
+    return 200, "".join(lines).encode()
+
+
+def test_merge_continues_with_warning_if_node_is_catching_up(run):
+    file = saved(*export_of({"key": "a", "deleted": True, "version": 5}))
+    merged = 200, {"success": True, "newer": 1}
+    with failing_node(exported(), merged, stale="behind") as (address, _):
+        done = run("import", file, "--url", address)
+    assert (done.code, "(Gossip-Stale: behind), so this import may" in done.errors) == (0, True)
+
+
+def test_repeated_merge_sends_entries_again_to_confirm_copies(run):
+    entry = {"key": "a", "value": 1, "version": 5, "timestamp": 5}
+    late = 504, {"success": False, "message": "made", "copies": 1}
+    with failing_node(exported(entry), late) as (address, bodies):
+        done = run("import", saved(*export_of(entry)), "--copies", "2", "--url", address)
+    assert (done.code, bodies[0]["entries"]) == (ExitCode.UNCONFIRMED, [entry])
+
+
+@pytest.mark.parametrize(("status", "attempts"), [(403, 1), (404, 1), (503, 3)])
+def test_merge_continues_with_warning_if_node_cannot_be_read(run, status, attempts):
+    refusals = [(status, {"success": False, "message": "no"})] * attempts
+    merged = [(200, {"success": True, "newer": count}) for count in (0, 1)]
+    file = saved(*export_of({"key": "a", "value": 1, "version": 5}))
+    with failing_node(*refusals, *merged) as (address, _):
+        done = run("import", file, "--url", address)
+    assert (done.code, "1 were newer" in done.errors) == (0, True)
+    assert "Can't compare the file" in done.errors
 
 
 @pytest.mark.parametrize(
@@ -205,7 +242,10 @@ def test_import_reports_progress_if_node_fails_halfway(
     run: Run, failure: Any, code: ExitCode, doubt: str
 ) -> None:
     entries = [{"key": f"{number:04}", "value": 1, "version": 1} for number in range(2_500)]
-    with failing_node((200, {"success": True, "newer": 1_000}), failure) as (address, bodies):
+    with failing_node(exported(), (200, {"success": True, "newer": 1_000}), failure) as (
+        address,
+        bodies,
+    ):
         done = run("import", saved(*export_of(*entries)), "--url", address)
     assert (done.code, len(bodies)) == (code, 2)
     assert f"Imported 1,000 of 2,500 entries, up to the key '0999'.{doubt} Run the" in done.errors

@@ -53,6 +53,10 @@ directory (TMPDIR) needs free space of twice the file's size. Don't import a
 response of /gossip/data/KEY, because each field of an object value would
 become a separate key.
 
+Merges: An export includes deletes, so a merge can delete keys. The command
+lists them on standard error. To import an edited export, use --overwrite,
+which also replaces newer values and restores deleted keys.
+
 Consul: Values are imported as strings. Folders and flags are skipped, and a
 binary value is an error.
 

@@ -66,6 +66,10 @@ class ImportPlan:
         self._kept = 0
         """The number of entries that were skipped in favor of the node's existing entry."""
         self._replaced = 0
+        self._deleted: list[str] = []
+        """The keys whose values a merge deletes. The operator needs every name to restore them."""
+        self._edited = NamedKeys()
+        self._tied = NamedKeys()
 
     def add(self, entry: Entry, line: int) -> None:
         """Add an entry from the source. Deleted and expired entries are kept only in a merge.
@@ -79,11 +83,49 @@ class ImportPlan:
             self.left_out[_ENDED] += 1
 
     def compare(self, entry: Entry, held: Entry) -> None:
-        """Skip the source's `entry` if the node's existing entry, `held`, should be kept."""
-        if self.merges and not entry.supersedes(held):
-            self.keep(entry.key)
-        elif not self.merges and held.lasts(self._began):
-            self.note_value(entry.key)
+        """Record what importing `entry` does to the node's existing entry, `held`."""
+        if not self.merges:
+            if held.lasts(self._began):
+                self.note_value(entry.key)
+            return
+        if entry.ties(held):
+            # A node doesn't write two values with one version, so one of the two was edited.
+            same_writer = entry.origin is not None and entry.origin == held.origin
+            edited = same_writer and not (entry.deleted or held.deleted)
+            (self._edited if edited else self._tied).add(entry.key)
+        if not entry.supersedes(held):
+            # A real merge still sends the entry, so that repeating it confirms its `--copies`.
+            if self.options.dry_run:
+                self.keep(entry.key)
+        elif held.lasts(self._began) and not entry.lasts(self._began):
+            self._deleted.append(entry.key)
+
+    def review(self) -> None:
+        """Print the ties and deletes that `compare` found, or raise `GossipError` for edits.
+
+        Call this before the first write. If an import stops partway, the next attempt can't tell
+        which keys the first one deleted.
+        """
+        if self._edited.count:
+            raise GossipError(
+                "The export can't be merged, because it appears to have been edited. The node has"
+                f" the same version but a different value for {self._edited}. To write the file's"
+                " values, use --overwrite. That option also replaces newer values and restores"
+                " deleted keys, so limit it with --prefix, and try it with --dry-run first."
+            )
+        if self._tied.count:
+            sys.stderr.write(
+                "gossipnode: warning: The file and the node have different entries with the same"
+                f" version for {self._tied}. A delete wins over a value, and hashes decide between"
+                " two values. Check these keys after the import.\n"
+            )
+        if self._deleted:
+            verb = "would" if self.options.dry_run else "will"
+            sys.stderr.write(
+                f"gossipnode: warning: This import {verb} delete {counted(len(self._deleted))} that"
+                " the file records as deleted or expired:\n"
+            )
+            sys.stderr.writelines(f"  {key!r}\n" for key in self._deleted)
 
     def note_value(self, key: str) -> None:
         """Handle a key that already exists on the node: skip it, unless `--overwrite` is set."""

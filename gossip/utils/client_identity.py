@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from django.http import HttpRequest
 
 CONNECTION: Final = "gossip.connection"
-"""The ASGI scope key of a `Connection`. Our Daphne server sets it if it has `--proxy-headers`."""
+"""The ASGI scope key of a `Connection`. Our own servers set it, so that we needn't guess."""
 
 _FORWARDING_PREFIX: Final = "x-forwarded-"
 _FORWARDING_HEADERS: Final = frozenset({"forwarded", "via", "x-real-ip"})
@@ -35,8 +35,8 @@ class Connection(NamedTuple):
 
     address: str
     """The address that connected to the server, or an empty string for a Unix socket."""
-    header: str
-    """The name of the header from which the server takes the client's address, in lower case."""
+    header: str = ""
+    """The lowercase name of the header from which the server takes the client's address, if any."""
 
 
 class Client:
@@ -45,7 +45,12 @@ class Client:
     def __init__(self, reported: str, headers: Mapping[str, str], scope: Scope) -> None:
         self._reported, self._headers, self._scope = reported, headers, scope
         self._connection: Connection | None = scope.get(CONNECTION)
-        self._header = self._connection.header if self._connection else "x-forwarded-for"
+        address, header = self._connection or ("", "")
+        self._header = header or "x-forwarded-for"
+        if not header and address != (scope.get("client") or ("",))[0]:
+            # The project's ASGI middleware has replaced the client, because it trusts a proxy.
+            # Treat that middleware like any other server that reads proxy headers.
+            self._connection = None
 
     @classmethod
     def of_scope(cls, scope: Scope) -> Self:
@@ -130,13 +135,19 @@ class Client:
 
     def _is_in_header(self, host: str) -> bool:
         """Return True if an ASGI server could have taken `host` from the forwarding header."""
-        return bool(host and self._scope) and host in self._headers.get(self._header, "")
+        header = self._headers.get(self._header, "")
+        return bool(host and self._scope) and _delimited(host) in _delimited(header)
 
     def _last_forwarded(self) -> str:
         last = self._headers.get(self._header, "").rpartition(",")[2].strip()
         # Some proxies add the client's port, which is different for each connection.
         found = _WITH_PORT.fullmatch(last)
         return (found[1] or found[2]) if found else last
+
+
+def _delimited(text: str) -> str:
+    """Surround each word with spaces, so that 10.0.0.2 matches 10.0.0.2:80 but not 10.0.0.25."""
+    return re.sub(r"[^\w.]", " ", f" {text} ")
 
 
 def _is_this_machine(address: str) -> bool:

@@ -60,10 +60,14 @@ def test_request_with_forwarding_header_is_not_local(identify, name):
         (("127.0.0.1", 1), LOOPBACK, "2001:db8::7", "2001:db8::7", "127.0.0.1"),
         (None, UNIX, "forged, 203.0.113.7", "203.0.113.7", ""),
         (("192.0.2.1", 1), LAN, "203.0.113.7", "192.0.2.1", "192.0.2.1"),
+        (("192.0.2.1", 1), LAN, "192.0.2.15", "192.0.2.1", "192.0.2.1"),
+        (("92.0.2.1", 1), LAN, "192.0.2.1", "92.0.2.1", "92.0.2.1"),
+        (("2001:db8::7", 1), LAN, "2001:db8::7a", "2001:db8::7", "2001:db8::7"),
         # Either of the two items may be forged, depending on whether the server used the header.
         (("192.0.2.1", 1), LAN, "192.0.2.1:1, 203.0.113.7", LAN[0], LAN[0]),
         (("192.0.2.1", 1), LAN, "forged, 192.0.2.1:1", "192.0.2.1", LAN[0]),
         # uvicorn reports the first item of the header.
+        (("::7", 1), UNIX, "[::7]:1,203.0.113.7", "203.0.113.7", ""),
         (("192.0.2.1", 0), LAN, "192.0.2.1, 203.0.113.7", "203.0.113.7", LAN[0]),
         (("192.0.2.1", 1), LOOPBACK, "192.0.2.1:1, 203.0.113.7", "203.0.113.7", "127.0.0.1"),
         (("192.0.2.1", 1), UNIX, "192.0.2.1:1, 203.0.113.7", "203.0.113.7", ""),
@@ -108,3 +112,9 @@ def test_wsgi_request_trusts_x_forwarded_for_only_from_loopback(connected, addre
     headers = {"X-Forwarded-For": f"{connected}, 203.0.113.7"}
     client = Client.of_request(RequestFactory().get("/", headers=headers, REMOTE_ADDR=connected))
     assert (client.address, client.is_local) == (address, False)
+
+
+def test_client_from_asgi_proxy_middleware_is_counted(identify):
+    asked = scope(("203.0.113.7", 0), "x-forwarded-for: 203.0.113.7", server=LAN)
+    asked[CONNECTION] = Connection("192.0.2.1")
+    assert identify(asked).address == "203.0.113.7"

@@ -12,6 +12,7 @@ import errno
 import os
 import socket
 import sys
+from contextvars import copy_context
 from http import HTTPStatus
 from typing import Any, Final
 from urllib.parse import unquote
@@ -63,6 +64,7 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
     """Daphne's server, with a socket limit and backpressure for clients that read slowly."""
 
     def __init__(self, application: Application, endpoints: list[str], **options: Any) -> None:
+        self._context = copy_context()
         options |= _link_options()
         endpoints = [_with_backlog(endpoint) for endpoint in endpoints]
         super().__init__(application, endpoints, ready_callable=self._guard, **options)
@@ -84,14 +86,15 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
         self.http_factory.buildProtocol = build_guarded
 
     def create_application(self, protocol: Any, scope: dict[str, Any]) -> Any:
-        """Add the address that connected to the scope, if `--proxy-headers` may have replaced it.
+        """Start the application with the real address and the server's context variables.
 
-        Daphne takes `client` from the first item of `X-Forwarded-For`, which the client can choose.
+        With `--proxy-headers`, Daphne takes `client` from the first item of `X-Forwarded-For`,
+        which the client can choose. Daphne may also call this method from the task of the previous
+        request, whose context variables the new request must not inherit.
         """
-        if header := self.proxy_forwarded_address_header:
-            address = getattr(protocol.transport.getPeer(), "host", "")
-            scope[CONNECTION] = Connection(address, header.lower())
-        return super().create_application(protocol, scope)
+        address = getattr(protocol.transport.getPeer(), "host", "")
+        scope[CONNECTION] = Connection(address, (self.proxy_forwarded_address_header or "").lower())
+        return self._context.copy().run(super().create_application, protocol, scope)
 
     def listen_success(self, port: Any) -> None:
         """Stop the server if other machines can reach this socket although `HOST` says they can't.

@@ -14,6 +14,7 @@ import re
 import ssl
 from collections.abc import Callable
 from contextlib import suppress
+from contextvars import copy_context
 from http import HTTPStatus
 from io import BytesIO
 from time import monotonic
@@ -25,6 +26,7 @@ from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIO
 from gossip.core.members.admission_rules import Admission
 from gossip.runtime.websocket import BudgetedReads, UnprovenInput
 from gossip.transport.tls import FollowedTls
+from gossip.utils.client_identity import Connection
 from gossip.utils.log import ThrottledWarnings
 from gossip.utils.reasons import error_json
 
@@ -209,6 +211,13 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         """Whether the response to the current request has begun."""
         self.streams_events = False
         """Whether the response is an event stream, which has its own limit for slow clients."""
+        self._context = copy_context()
+        """The server's context variables, with which each request starts.
+
+        Parsing starts a request's task, and can be triggered by the previous request's task. The
+        new request would then inherit that request's variables, such as the current user. uvicorn's
+        `reset_contextvars` option doesn't cover WebSockets, and drops the server's variables too.
+        """
         self._tls = tls
         self._serving = False
         self._responding = False
@@ -217,6 +226,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
 
     def connection_made(self, transport: Any) -> None:
         """Count the socket and start its deadline, before any TLS handshake."""
+        self.identity = Connection((transport.get_extra_info("peername") or ("",))[0])
         self.socket = Socket(transport, self.sockets.admission)
         if not self.sockets.admit(self.socket):
             transport.abort()
@@ -307,7 +317,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
                 if piece or self.in_body or self._head_size:
                     self.socket.set_deadline(REQUEST_TIMEOUT, self._time_out)
                 return
-            self._parse(piece)
+            self._context.run(self._parse, piece)
             if self._transport.is_closing():
                 return
         self._unread = unread.read()
@@ -336,7 +346,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
             if self._transport.is_closing() and not self._responding:
                 self.sockets.warn(
                     "not_http",
-                    by=(self._transport.get_extra_info("peername") or "?")[0],
+                    by=self.identity.address or "?",
                     remedy=(
                         "A client sent something other than HTTP/1.1. If it used https:// or wss://,"
                         " change its URL to http:// or ws://, or set GOSSIP_TLS_CERT_FILE to enable"

@@ -28,6 +28,7 @@ from gossip.runtime.tasks import Tasks, report_failure
 from gossip.runtime.websocket import NOT_A_LINK, PING_INTERVAL, PING_TIMEOUT, message_limit
 from gossip.transport.tls import FollowedTls, server_tls
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
+from gossip.utils.client_identity import CONNECTION
 from gossip.utils.log import get_logger
 from gossip.utils.reasons import error_json
 
@@ -129,8 +130,10 @@ class RequestGuard:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Serve one request or one WebSocket."""
+        connection = scope["state"].pop("connection")
+        scope[CONNECTION] = connection.identity
         serve = self._serve_request if scope["type"] == "http" else self._serve_link
-        await serve(scope["state"].pop("connection"), scope, receive, send)
+        await serve(connection, scope, receive, send)
 
     async def _serve_request(
         self, connection: HttpProtocol, scope: Scope, receive: Receive, send: Send

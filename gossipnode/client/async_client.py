@@ -451,7 +451,9 @@ class AsyncClient:
             >>> answer.data
             'HELLO'
         """
-        attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=False)
+        attempts = Attempts(
+            self._nodes, self._retries, self._timeout, is_read=False, is_message=True
+        )
         await self._probe(attempts.probes())
         async with await self._connections.get().semaphore():
             return await AsyncStream.open(

@@ -51,6 +51,8 @@ class Call(Generic[T]):
     """A function that returns whether a result implies that some keys don't exist. Such a result
     can be trusted only if the node has caught up with its cluster.
     """
+    is_message: bool = False
+    """Whether the request sends messages, which must never be delivered twice."""
 
     @property
     def waits_for_copies(self) -> bool:

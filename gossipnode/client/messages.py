@@ -21,7 +21,7 @@ def send(topic: str, value: object, to: str | None, wait: float | None = None) -
     body = _message(topic, value, to) | (
         {} if wait is None else {"wait": json_number("wait", wait)}
     )
-    return Call(_sent, "POST", PATH, body=json_text(body))
+    return Call(_sent, "POST", PATH, body=json_text(body), is_message=True)
 
 
 def send_many(pairs: Sequence[tuple[str, object]], to: str | None) -> Call[None]:
@@ -29,7 +29,7 @@ def send_many(pairs: Sequence[tuple[str, object]], to: str | None) -> Call[None]
     for pair in pairs:
         _check_pair(pair)
     body = {"messages": [_message(topic, value, to) for topic, value in pairs]}
-    return Call(_sent, "POST", PATH, body=json_text(body))
+    return Call(_sent, "POST", PATH, body=json_text(body), is_message=True)
 
 
 def reply(message: Message, value: object, urls: Sequence[str]) -> Call[None]:

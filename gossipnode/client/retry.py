@@ -6,7 +6,11 @@ healthy.
 A write is retried only if it was never sent, or was rejected with status 429. If only the response
 was lost, a retry could overwrite what others have written since. A write also fails over to another
 node if the node responds that it is unavailable and wrote nothing. A write with too few copies has
-been stored, so it isn't retried. Messages are treated as writes.
+been stored, so it isn't retried.
+
+A gateway's own 503 in JSON has an unknown effect. An unconditional write still fails over, and may
+be applied twice. A message or a query doesn't, because it must be delivered at most once. In every
+other respect, messages are treated as writes.
 
 A request that was throttled with status 429 had no effect, so even a write can fail over. Later
 rounds skip the throttled node until the time in its `Retry-After` header has passed.
@@ -112,6 +116,7 @@ class Attempts:
         timeout: float,
         *,
         is_read: bool,
+        is_message: bool = False,
         only: int | None = None,
         waits_for_copies: bool = False,
         startup: Startup | None = None,
@@ -133,6 +138,7 @@ class Attempts:
         if not is_read and self._read_timeout == TIMEOUT:
             self._read_timeout += GRACE
         self._is_read = is_read
+        self._is_message = is_message
         self._only = only
         self._count = nodes.count if only is None else 1
         self._node = self._rounds = 0
@@ -151,9 +157,14 @@ class Attempts:
     @classmethod
     def of(cls, call: Call[Any], nodes: NodeSelector, retries: int, timeout: float) -> Self:
         """Create an `Attempts` with the retry and failover rules that apply to `call`."""
-        waits = call.waits_for_copies
         return cls(
-            nodes, retries, timeout, is_read=call.is_read, only=call.only, waits_for_copies=waits
+            nodes,
+            retries,
+            timeout,
+            is_read=call.is_read,
+            is_message=call.is_message,
+            only=call.only,
+            waits_for_copies=call.waits_for_copies,
         )
 
     def probes(self) -> Iterator[Probe]:
@@ -210,7 +221,7 @@ class Attempts:
             # Deleting a missing key can still write a tombstone. Prefer this node for the next
             # read, because other nodes may still have a value for the key.
             self.nodes.note_write(self._node)
-        if not is_transient(failure):
+        if not is_transient(failure) or (self._is_message and failure.effect != "none"):
             raise failure
         self._errors[self._node] = failure
         self._throttles.note(self._node, failure)

@@ -64,6 +64,9 @@ class Client:
       seconds if the node doesn't respond.
     - A write, `send` or `ask` switches only if it is certain that the node didn't accept the
       request. Otherwise it raises `AnswerLost`, and the next write goes to another node.
+    - The exception is a 503 response in JSON from a gateway, which may have forwarded the request.
+      An unconditional write switches, so it may be applied twice. A message or a query is never
+      repeated, and raises `Unavailable` with the `effect` `"unknown"`.
     - Conditional writes and the tag methods always use the first URL, because conditions and tags
       apply to one node. The first read after `ConditionFailed` starts at the node that rejected the
       write.
@@ -897,7 +900,9 @@ class Client:
             >>> answer.data
             'HELLO'
         """
-        attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=False)
+        attempts = Attempts(
+            self._nodes, self._retries, self._timeout, is_read=False, is_message=True
+        )
         self._probe(attempts.probes())
         return Stream.open(self._read_messages(QueryStream(topic, value, to, wait, attempts)))
 

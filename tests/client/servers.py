@@ -30,6 +30,7 @@ class Server(ThreadingHTTPServer):
         self.stopping = threading.Event()
         self.is_frozen = False
         self.frozen_path = ""
+        self.is_failing_gateway = False
         self.delay = 0.0
         self.refusals = 0
         self.retry_after = ""
@@ -51,6 +52,8 @@ class Handler(BaseHTTPRequestHandler):
         server.stopping.wait(server.delay)
         if server.is_frozen and server.frozen_path in self.path:
             server.stopping.wait()
+        elif server.is_failing_gateway:
+            self.reply(503, b'{"message":"Service Unavailable"}', {})
         elif server.refusals and server.throttled_path in self.path:
             server.refusals -= 1
             body = {"success": False, "message": "Request was throttled."}

@@ -216,3 +216,28 @@ def test_forget_without_worker_raises_unavailable_with_unknown_effect():
 def test_json_503_from_gateway_has_unknown_effect():
     error = raised_by(DELETE, answer(503, b'{"message":"No upstream responded"}', "DELETE"))
     assert (type(error), error.effect) == (Unavailable, "unknown")
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda client: client.send("orders", 17),
+        lambda client: client.send_many([("orders", 17)]),
+        lambda client: client.ask("orders", 17),
+    ],
+    ids=["send", "send_many", "ask"],
+)
+def test_message_is_not_repeated_after_503_from_gateway(connect, server, other_server, call):
+    server.is_failing_gateway = True
+    client = connect([server.url, other_server.url])
+    with pytest.raises(Unavailable) as raised:
+        call(client)
+    assert raised.value.effect == "unknown"
+    assert (len(server.requests), other_server.requests) == (1, [])
+    client.send("orders", 18)
+    assert other_server.requests[-1].method == "POST"
+
+
+def test_unconditional_write_fails_over_after_503_from_gateway(connect, server, other_server):
+    server.is_failing_gateway = True
+    assert connect([server.url, other_server.url]).set("k", 1).version == 1

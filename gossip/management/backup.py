@@ -54,6 +54,11 @@ def back_up(directory: str) -> str:
         try:
             _copy(settings.GOSSIP, made)
             damage = _damage(made / SQLITE_FILE)
+            if not damage:
+                # Drop the free pages, but never rewrite a damaged copy, which could lose rows. If
+                # `VACUUM` fails, for example for lack of space, the copy is still a valid backup.
+                with suppress(sqlite3.Error), closing(sqlite3.connect(made / SQLITE_FILE)) as copy:
+                    copy.execute("VACUUM")
             for path in (*made.iterdir(), made):
                 sync_path(path)
             made.rename(target)

@@ -165,3 +165,13 @@ def test_corrupt_database_fails_backup_and_offline_mode_without_traceback(tmp_pa
         assert "not a database" in errors[-1]
         assert "Traceback" not in "".join(errors)
     assert not (tmp_path / "copy").exists()
+
+
+def test_backup_leaves_out_free_pages(backup, tmp_path):
+    with closing(sqlite3.connect(backup / "gossip.sqlite3")) as database:
+        database.executescript("CREATE TABLE big AS SELECT zeroblob(5000000); DROP TABLE big")
+    target = tmp_path / "compact"
+    status, _, errors = manage({"GOSSIP_DATA_DIR": str(backup)}, "gossip", "backup", str(target))
+    assert status == 0, errors
+    before, after = ((each / "gossip.sqlite3").stat().st_size for each in (backup, target))
+    assert after < before - 4_000_000

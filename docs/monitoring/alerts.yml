@@ -29,6 +29,22 @@ groups:
           summary: "{{ $labels.instance }} cannot be scraped"
           action: Check that the node is running and that Prometheus can reach it. If the node is gone for good, remove it with `gossipnode forget`, or delete its static target.
 
+      # A supervisor restarts a crashed process too quickly for the alerts above to fire. A start
+      # time that goes backwards comes from several identical servers behind one address.
+      - alert: GossipNodeRestarting
+        expr: |
+          max without (server) (
+            max_over_time(gossip_recent_crashes[5m]) > 3
+            or (
+              changes(gossip_server_start_timestamp_seconds[30m]) > 3
+              unless resets(gossip_server_start_timestamp_seconds[30m]) > 0
+            )
+          )
+        labels: {severity: warning}
+        annotations:
+          summary: "A process of {{ $labels.instance }} has restarted {{ $value }} times in 30 minutes"
+          action: Read the logs of the node's worker and web processes, and check whether they run out of memory.
+
       - alert: GossipStoreFailing
         expr: gossip_journal_failing == 1
         for: 10s

@@ -7,6 +7,10 @@ on each request. As Prometheus recommends, times are in seconds and memory sizes
 from __future__ import annotations
 
 import functools
+import socket
+import sys
+import time
+import zlib
 from collections import Counter
 from typing import TYPE_CHECKING, NamedTuple, get_args
 
@@ -32,6 +36,13 @@ MAX_SILENT_SERIES = 100
 _SILENT = MemberFilter(statuses=("suspected", "lost"), limit=MAX_SILENT_SERIES)
 # Count only active members, because the connection to an unresponsive member may stay open a while.
 _CONNECTED = MemberFilter(statuses=("active",), linked=True)
+_CRASH_WINDOW = 1800
+"""The seconds for which a crash counts as recent. `GossipNodeRestarting` uses the same period."""
+_MAX_STARTS = 100
+"""How many of the node's latest starts are checked for crashes. This keeps a scrape cheap."""
+_SERVER_COMMANDS = ("daphne.cli", "gossip.management.commands.rungossip")
+"""The modules of the servers that never replace their own process, as gunicorn routinely does."""
+_LOADED_AT = time.time()
 
 
 async def exposition() -> bytes:
@@ -51,11 +62,16 @@ class _Snapshot(NamedTuple):
     silent: list[MemberView]
     connected: list[MemberView]
     vitals: Vitals
+    crashes: int
 
 
 async def _read() -> _Snapshot:
     silent, connected = await find_members(_SILENT), await find_members(_CONNECTED)
-    return _Snapshot(await services.aoverview(), silent, connected, await services.avitals())
+    starts = await services.ahistory("started", limit=_MAX_STARTS)
+    # The record of a start has a detail only if the previous run didn't shut down cleanly.
+    crashes = sum(time.time() - each.at / 1000 < _CRASH_WINDOW for each in starts if each.detail)
+    overview, vitals = await services.aoverview(), await services.avitals()
+    return _Snapshot(overview, silent, connected, vitals, crashes)
 
 
 def _registry(snapshot: _Snapshot) -> CollectorRegistry:
@@ -91,11 +107,12 @@ class _NodeCollector:
         return iter(())
 
     def collect(self) -> Iterator[Metric]:
-        overview, silent, connected, vitals = self._snapshot
+        overview, silent, connected, vitals, crashes = self._snapshot
         yield from _node_metrics(overview, silent, connected)
         yield from _counter_metrics(overview)
         yield from _subscription_metrics()
         yield from _runtime_metrics(vitals)
+        yield from _restart_metrics(crashes)
 
 
 def _node_metrics(
@@ -368,6 +385,22 @@ def _runtime_metrics(vitals: Vitals) -> Iterator[Metric]:
         for side in vitals.layer:
             zeros.add_metric([side], 0)
         yield zeros
+
+
+def _restart_metrics(crashes: int) -> Iterator[Metric]:
+    from prometheus_client.metrics_core import GaugeMetricFamily
+
+    text = "Starts of the node in the last 30 minutes that didn't follow a clean shutdown."
+    yield GaugeMetricFamily("gossip_recent_crashes", text, crashes)
+    text = "Unix time at which this Daphne or rungossip process began to serve requests."
+    started = GaugeMetricFamily("gossip_server_start_timestamp_seconds", text, labels=["server"])
+    if any(module in sys.modules for module in _SERVER_COMMANDS):
+        # The label must survive a restart, but differ between the processes behind one proxy. The
+        # checksum distinguishes those whose address appears only on the command line.
+        command = zlib.crc32(ascii(sys.argv[1:]).encode())
+        server = f"{socket.gethostname()}:{settings.GOSSIP.port}/{command:08x}"
+        started.add_metric([server], _LOADED_AT)
+    yield started
 
 
 def _histogram(name: str, text: str, observed: Distribution) -> Metric:

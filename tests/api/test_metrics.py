@@ -2,6 +2,7 @@
 
 import json
 import re
+import time
 from collections import Counter
 
 import httpx
@@ -211,3 +212,9 @@ async def test_worker_metrics_are_separate_from_metrics_of_serving_process(clien
 async def test_worker_metrics_are_omitted_if_worker_does_not_report_them(client, fake):
     fake.set_vitals(resident_memory=None, cpu_seconds=None)
     assert not [name for name, _ in await samples(client) if name.startswith("gossip_worker_")]
+
+
+async def test_recent_crashes_exclude_old_crashes_and_clean_restarts(client, fake):
+    for minutes, detail in (31, "crashed"), (20, "crashed"), (10, ""):
+        fake.past.add(int(time.time() - 60 * minutes) * 1000, "started", detail=detail)
+    assert (await samples(client))["gossip_recent_crashes", ""] == 1

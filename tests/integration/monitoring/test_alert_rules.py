@@ -14,9 +14,10 @@ pytestmark = pytest.mark.full
 FULL = {'gossip_health_reason{kind="quota"}': 1}
 FETCHING = {"gossip_complete": 0, 'gossip_health_reason{kind="catching-up"}': 1}
 ABSENT = 'gossip_members{status="absent"}'
+SERVER = 'gossip_server_start_timestamp_seconds{server="%s"}'
 SOUND = {"gossip_complete": 1, "gossip_damaged_keys": 0}
 
-CASES: dict[str, tuple[dict[str, int], int, list[str]]] = {
+CASES: dict[str, tuple[dict[str, float | str], int, list[str]]] = {
     "sound": (SOUND | {"gossip_quota_used_ratio": 0.799}, 60, []),
     "near the quota": (FULL | {"gossip_quota_used_ratio": 0.8}, 5, ["GossipStateNearQuota"]),
     "full": (
@@ -37,8 +38,22 @@ CASES: dict[str, tuple[dict[str, int], int, list[str]]] = {
     "behind": ({'gossip_health_reason{kind="behind"}': 1}, 5, ["GossipTrouble"]),
     "redis": ({'gossip_health_reason{kind="redis"}': 1}, 5, ["GossipTrouble"]),
     "differs": ({'gossip_health_reason{kind="differs"}': 1}, 5, ["GossipTrouble"]),
+    "three crashes": ({"gossip_recent_crashes": 3}, 5, []),
+    "worker crash loop": ({"gossip_recent_crashes": "1 2 3 4 stale"}, 5, ["GossipNodeRestarting"]),
+    "Daphne crash loop": ({SERVER % 1: "1+1x4", SERVER % 2: 1}, 5, ["GossipNodeRestarting"]),
+    "crash loop has ended": ({SERVER % 1: "1+1x4 5+0x30"}, 35, []),
+    "rolling restart": ({SERVER % n: f"1+0x{n} {n + 2}+0x9" for n in range(8)}, 9, []),
+    "identical servers at one address": ({SERVER % 1: "1 2 1 3 2 4 1 5"}, 7, []),
+    "gunicorn recycles the process that runs the node": (
+        {"process_start_time_seconds": "1+1x9", "gossip_worker_cpu_seconds_total": "9-1x9"},
+        9,
+        [],
+    ),
 }
-"""Each case has a node's metrics, how many minutes they last, and the alerts that must fire."""
+"""Each case has a node's metrics, how many minutes they last, and the alerts that must fire.
+
+A metric is either a constant, or a string with a value for each minute in `promtool`'s notation.
+"""
 
 
 @pytest.mark.parametrize("case", CASES)
@@ -50,7 +65,10 @@ def test_each_metrics_scenario_fires_exactly_the_expected_prometheus_alerts(
     test = {
         "interval": "1m",
         "input_series": [
-            {"series": series, "values": f"{value}+0x{minutes}"}
+            {
+                "series": series,
+                "values": value if isinstance(value, str) else f"{value}+0x{minutes}",
+            }
             for series, value in metrics.items()
         ],
         "promql_expr_test": [

@@ -289,9 +289,6 @@ def likely_mistakes(environ: Mapping[str, str], node: NodeSettings) -> Iterator[
 
 
 def _time_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
-    if node.suspicion_timeout_given and node.suspicion_timeout >= _SHORTEST_TIMEOUT:
-        # The operator evidently knows the unit, so any short intervals are deliberate.
-        return
     for field, shortest in _PLAUSIBLE_TIMES.items():
         if FIELDS[field].is_set(environ) and 0 < (time := getattr(node, field)) < shortest:
             yield (

@@ -831,8 +831,12 @@ def test_time_in_seconds_causes_one_warning_or_error(name):
     [
         {"GOSSIP_INTERVAL": "100", "GOSSIP_HEARTBEAT_INTERVAL": "200"},
         {"GOSSIP_CLEANUP_TIMEOUT": "1000", "GOSSIP_DRAIN_TIME": "0"},
-        {"GOSSIP_INTERVAL": "10", "GOSSIP_SUSPICION_TIMEOUT": "90000"},
     ],
 )
 def test_deliberately_short_times_cause_no_warning(environ):
     assert settings(**environ).warnings == ()
+
+
+def test_time_in_seconds_causes_warning_next_to_time_in_milliseconds():
+    [warning] = settings(GOSSIP_SUSPICION_TIMEOUT="30000", GOSSIP_INTERVAL="60").warnings
+    assert "set it to 60000" in warning

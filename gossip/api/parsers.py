@@ -87,6 +87,17 @@ _decode_write = msgspec.json.Decoder(WriteBody).decode
 _decode_text = msgspec.json.Decoder(str).decode
 
 
+class _InvalidTtl(ParseError):
+    hint = "A `ttl` must be a number of seconds, such as 60, without quotes or a unit."
+
+
+class _InvalidWrite(ParseError):
+    hint = (
+        'Send a JSON object such as {"key": "banner", "value": "Hello"}, with strings in double'
+        " quotes. Open /api/docs on the node to see the optional fields."
+    )
+
+
 def key_in_path(request: HttpRequest, decoded: str) -> str:
     """Return the key at the end of the URL path. `decoded` is the key that the URLconf captured.
 
@@ -164,7 +175,11 @@ def decoded(text: bytes, decode: Callable[[bytes], T], *shapes: type[msgspec.Str
     try:
         return decode(text)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise ParseError(f"Invalid request body: {describe_error(error, *shapes)}") from None
+        kind = _InvalidWrite if WriteBody in shapes else ParseError
+        # msgspec gives the path of the invalid field only in its message.
+        if str(error).endswith("`$.ttl`"):
+            kind = _InvalidTtl
+        raise kind(f"Invalid request body: {describe_error(error, *shapes)}") from None
     except RecursionError:
         raise ParseError(f"A value is nested deeper than {LIMITS.depth}") from None
 
@@ -189,7 +204,8 @@ def number(fields: Mapping[str, Any], name: str) -> float | msgspec.UnsetType:
     try:
         return msgspec.json.decode(text, type=int | float)
     except msgspec.DecodeError:
-        raise ParseError(f"`{name}` must be a number") from None
+        kind = _InvalidTtl if name == "ttl" else ParseError
+        raise kind(f"`{name}` must be a number") from None
 
 
 def copies(fields: Mapping[str, Any]) -> int | str | None:

@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+from unittest.mock import ANY
 
 import httpx
 import pytest
@@ -195,7 +196,7 @@ async def test_an_invalid_body_is_refused_and_writes_nothing(
 ) -> None:
     answer = await post(client, text)
     assert answer.status_code == 400
-    assert answer.json() == error_body(answer.json()["message"], "invalid")
+    assert answer.json() == error_body(answer.json()["message"], "invalid") | {"hint": ANY}
     assert await fake.held() == []
 
 

@@ -102,6 +102,9 @@ async def test_hint_says_when_disk_is_full(
         ),
         ("GET /ws", {}, "Clients use the paths under /gossip/"),
         ("DELETE /gossip/peers/0xme", {}, "ask another node to forget it"),
+        ("POST /gossip/data", {"json": {"key": "k", "value": 1, "ttl": "60s"}}, "of seconds"),
+        ("PUT /gossip/data/k?ttl=60s", {"json": 1}, "of seconds"),
+        ("POST /gossip/data", {"json": {"value": 1}}, '{"key": "banner"'),
         ("GET /gossip/data", {"headers": {"Host": "other.example:3001"}}, "without the port"),
     ],
 )

@@ -10,7 +10,9 @@ batch therefore never waits for a whole burst of them.
 """
 
 import asyncio
-from collections.abc import Callable, Iterable, Sequence
+from collections import Counter
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from contextlib import asynccontextmanager
 from itertools import count
 from typing import Final, Generic, TypeVar
 
@@ -108,6 +110,8 @@ class WriteQueue:
         self._request_ids = count(1)
         self._large_lock = asyncio.Lock()
         self._large_value_slots = asyncio.Semaphore(LARGE_VALUES_AT_ONCE)
+        self._queued = Counter[str]()
+        """The keys of the writes that hold one of those slots or wait for one."""
         self._commits: dict[RequestId, asyncio.Future[None]] = {}
         """A future to await the commit of each request that holds the lock or one of the slots."""
         self._large_bytes = 0
@@ -135,10 +139,11 @@ class WriteQueue:
             small = len(writes[0].value or b"") <= SMALL_VALUE
         else:
             small = len(writes) <= SMALL_KEYS and batch_size(writes) <= _LIMITS.value
-        if small:
+        # A small write must not overtake an earlier write of the same key, so it queues behind it.
+        if small and not (self._queued and any(each.key in self._queued for each in writes)):
             reply = await self._replies[self._submit_batch(writes, wanted)]
         else:
-            reply = await self._write_large(writes, wanted)
+            reply = await self._write_large(writes, wanted, alone=not small and len(writes) > 1)
         return Written(reply.entries, None if copies is None and wanted == 1 else reply.copies)
 
     def committed(self, requests: Iterable[RequestId]) -> None:
@@ -193,19 +198,33 @@ class WriteQueue:
                 reply.set_exception(WriteRefused("stopping", "the node is stopping"))
         self._replies.clear()
 
-    async def _write_large(self, writes: Sequence[KeyWrite | Entry], copies: Copies) -> Reply:
+    async def _write_large(
+        self, writes: Sequence[KeyWrite | Entry], copies: Copies, *, alone: bool
+    ) -> Reply:
         if not self._open or self._large_bytes >= LARGE_WAITING * _LIMITS.batch_bytes:
             raise self._refusal()
         weight = _weight(writes)
         self._large_bytes += weight
         try:
-            async with self._large_lock if len(writes) > 1 else self._large_value_slots:
-                if len(writes) > 1:
+            async with self._large_lock if alone else self._slot(writes):
+                if alone:
                     await self._let_links_drain(PAUSE * weight / _LIMITS.batch_bytes)
                 reply = await self._commit(self._submit_batch(writes, copies))
             return await reply
         finally:
             self._large_bytes -= weight
+
+    @asynccontextmanager
+    async def _slot(self, writes: Sequence[KeyWrite | Entry]) -> AsyncIterator[None]:
+        self._queued.update(each.key for each in writes)
+        try:
+            async with self._large_value_slots:
+                yield
+        finally:
+            for each in writes:
+                self._queued[each.key] -= 1
+                if not self._queued[each.key]:
+                    del self._queued[each.key]
 
     async def _commit(self, request: RequestId) -> _PendingReply:
         """Wait until the batch is committed or has a reply, and return the future for its reply."""

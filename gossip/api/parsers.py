@@ -93,8 +93,8 @@ class _InvalidTtl(ParseError):
 
 class _InvalidWrite(ParseError):
     hint = (
-        'Send a JSON object such as {"key": "banner", "value": "Hello"}, with strings in double'
-        " quotes. Open /api/docs on the node to see the optional fields."
+        'Send a JSON object such as {"key": "banner", "value": "Hello"}.'
+        " Open /api/docs on the node to see the optional fields."
     )
 
 

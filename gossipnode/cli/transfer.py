@@ -103,7 +103,7 @@ def _export(client: Client, file: str, prefix: str) -> str:
         raise with_hint(error, why.hint)
     if export.stale:
         print_stderr(
-            "The export may be missing recent changes, because the node marked its data as"
+            "warning: The export may be missing recent changes, because the node marked its data as"
             f" stale (Gossip-Stale: {export.stale}). Run `gossipnode health` to see why, and repeat"
             " the export when the node has recovered."
         )
@@ -254,17 +254,20 @@ def _compare_versions(client: Client, plan: ImportPlan) -> str | None:
 
 def _with_held(client: Client, plan: ImportPlan) -> Iterator[tuple[Entry, Entry]]:
     """Yield the plan's entry and the node's entry for each key that both of them have."""
-    limits, export = Limits(), Export(_common_prefix(*plan.spool.span()), partial=True)
-    lines = client._export(export)  # noqa: SLF001  # only this command needs the header
-    for line in Progress("compared").through(lines):
-        if _is_entry(line):
-            held = decode_entry(line, limits)
+    limits, stale = Limits(), None
+    few = len(plan.spool) <= FEW
+    for first, last in [(it.key, it.key) for it in plan.spool] if few else [plan.spool.span()]:
+        export = Export(_common_prefix(first, last), partial=True)
+        lines = client._export(export)  # noqa: SLF001  # only this command needs the header
+        for line in filter(_is_entry, Progress("compared").through(lines)):
+            if (held := decode_entry(line, limits)).key > last:
+                break
             if (entry := plan.spool.get(held.key)) is not None:
                 yield entry, held
-    if export.stale:
+        stale = stale or export.stale
+    if stale:
         print_stderr(
-            f"warning: The node's data may be out of date (Gossip-Stale: {export.stale}), so"
-            f" {_UNCHECKED}."
+            f"warning: The node's data may be out of date (Gossip-Stale: {stale}), so {_UNCHECKED}."
         )
 
 

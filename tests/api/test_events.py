@@ -18,7 +18,7 @@ from gossip.services import ChangeKind
 from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent
 from tests.support.asgi import ask, scope
 from tests.support.fake_node import ME, NOW, FakeNode
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 ALL = frozenset(ChangeKind)
 

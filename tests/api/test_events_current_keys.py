@@ -16,7 +16,7 @@ from gossip.runtime.watch import QUEUED
 from gossipnode.client.sse import EventReader, ServerSentEvent
 from tests.api.test_events import ALL, browsing, heard
 from tests.support.fake_node import FakeNode
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 
 class Follower:

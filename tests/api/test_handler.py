@@ -15,7 +15,7 @@ from gossip.utils.asgi import Message
 from tests.support.asgi import ask, scope, stays_connected
 from tests.support.error_bodies import error_body
 from tests.support.fake_node import FakeNode
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 JSON = {"content-type": "application/json"}
 

@@ -14,7 +14,7 @@ from tests.api.conftest import Configure
 from tests.api.test_access import password
 from tests.api.test_events import browsing, heard, parse
 from tests.support.fake_node import FakeNode
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 PATH = "/gossip/messages"
 NEWS = {"topic": "news", "value": 1}

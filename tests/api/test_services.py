@@ -23,7 +23,7 @@ from gossip.services import (
     dispatch,
 )
 from tests.support.fake_node import NOW, FakeNode
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 
 def nested(depth: int) -> list[Any]:

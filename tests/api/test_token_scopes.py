@@ -26,8 +26,7 @@ from tests.support.fake_node import FakeNode
 from tests.support.multi_process_node import ScaledNode
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.runtime_fakes import until
-from tests.support.waiting import eventually
+from tests.support.waiting import eventually, until
 
 SHOP = table("shop", 'read = ["d/", "b/", "b/2"]\nwrite = ["f/"]\nlisten = ["sign"]')
 OTHER = table("other", 'read = [""]')
@@ -244,10 +243,10 @@ def test_node_and_web_process_reload_changed_tokens_file(tmp_path: Path, file: P
     def follows(process: NodeProcess, its: Path) -> None:
         assert (write(process), write(process, "a/1")) == (201, 403)
         its.write_text("[shop")
-        eventually(lambda: troubled(process), within=30)
+        eventually(lambda: troubled(process))
         assert write(process) == 201
         its.write_text("")
-        eventually(lambda: write(process) == 401 and not troubled(process), within=30)
+        eventually(lambda: write(process) == 401 and not troubled(process))
 
     with node, scaled:
         follows(scaled.web[0], copy)

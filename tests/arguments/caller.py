@@ -200,8 +200,8 @@ def main(layout, peer_url):
             threading.Thread(target=uvicorn.Server(config).run, daemon=True).start()
             functions += public_functions.of_clients(f"http://127.0.0.1:{port}")
         peer = client.Client(peer_url)
-        eventually(lambda: peer.members("active"), within=60)
-        eventually(lambda: services.ready().ready, within=60)
+        eventually(lambda: peer.members("active"))
+        eventually(lambda: services.ready().ready)
         caller = Caller(listen_on_peer(peer_url))
     for function in functions:
         # If a call hangs, the last of these lines shows the function.

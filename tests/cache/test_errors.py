@@ -13,7 +13,8 @@ from gossip.cache import GossipCache, writes
 from gossip.runtime import registry
 from gossip.testing.engine import MemoryEngine
 from tests.support.fake_node import FakeNode
-from tests.support.runtime_fakes import MemoryJournal, until
+from tests.support.runtime_fakes import MemoryJournal
+from tests.support.waiting import until
 
 cache = GossipCache("", {"KEY_PREFIX": "p"})
 

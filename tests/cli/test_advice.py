@@ -118,7 +118,7 @@ def test_health_shows_remedy_for_each_reason_only_on_terminal(tmp_path):
     node = NodeProcess(free_port(), tmp_path / "node", settings=settings)
     script = Script(url(node), tmp_path)
     with started(node):
-        eventually(lambda: "\nbootstrap: " in script("health").output, within=60)
+        eventually(lambda: "\nbootstrap: " in script("health").output)
         piped, shown = script("health").output, on_terminal(script.environment, "health").output
     advice = explain_reason("bootstrap").advice
     assert advice in unwrapped(shown)

@@ -14,6 +14,6 @@ def test_forget_picks_stopped_member_instead_of_running_namesake(tmp_path, statu
     with Cluster(tmp_path, 2, settings=settings) as (running, stopped):
         script, gone = Script(url(running), tmp_path), stopped.client.node_id()
         stopped.stop()
-        eventually(lambda: gone in script("members", "--status", status).output, within=30)
+        eventually(lambda: gone in script("members", "--status", status).output)
         assert script("forget", "twin") == Ended(0, f"forgot {gone}\n")
         eventually(lambda: gone not in script("members", "--status", "absent").output)

@@ -46,7 +46,7 @@ def test_health_is_degraded_until_forget_command_removes_dead_member(tmp_path: P
         first, second, third = cluster
         ids = [node.client.node_id() for node in cluster]
         third.kill()
-        eventually(lambda: "lost" in first.client.statuses().values(), within=30)
+        eventually(lambda: "lost" in first.client.statuses().values())
         script = Script(url(first), tmp_path)
         assert script("health").output.startswith("degraded: 1 of 2 other members active\n")
 
@@ -83,6 +83,6 @@ def test_forget_accepts_address_shown_in_health_output(tmp_path: Path) -> None:
         first, second = cluster
         script, gone = Script(url(first), tmp_path), second.client.node_id()
         second.kill()
-        eventually(lambda: first.client.statuses()[gone] == "lost", within=30)
+        eventually(lambda: first.client.statuses()[gone] == "lost")
         [address] = re.findall(r"lost: (\S+) since", script("health").output)
         assert script("forget", address) == Ended(0, f"forgot {gone}\n")

@@ -71,7 +71,7 @@ def test_signing_example_collects_three_signatures_despite_dead_and_faulty_signe
         programs = (confused, honest, honest, honest, honest)
         signers = [start(*each) for each in zip(cluster, programs, strict=True)]
         client = stack.enter_context(Client(url(asker)))
-        eventually(lambda: len(client.members(tag="signer")) == 5, within=30)
+        eventually(lambda: len(client.members(tag="signer")) == 5)
         keys = {each.node_id: each.tags["signer"] for each in client.members(tag="signer")}
         signers[4].kill()
         dead.kill()

@@ -60,10 +60,10 @@ def test_on_synced_waits_until_new_node_has_caught_up(
 
     with started(new):
         (thread := Thread(target=follow, daemon=True)).start()
-        eventually(lambda: seen or "(provisional)" in caplog.text, within=60)
+        eventually(lambda: seen or "(provisional)" in caplog.text)
         assert seen == []
         with old:
-            eventually(lambda: seen == [1, "synced"], within=60)
+            eventually(lambda: seen == [1, "synced"])
             new.client.set("k", 2)
             thread.join(30)
 

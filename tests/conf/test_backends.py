@@ -25,8 +25,7 @@ from gossip.host.redis.cache import LARGEST
 from tests.host.redis_node.test_redis_client import tls_before
 from tests.support.certificate import certified
 from tests.support.redis_server import Valkey, replicated, valkey
-from tests.support.runtime_fakes import until
-from tests.support.waiting import eventually
+from tests.support.waiting import eventually, until
 
 # Ignore unclosed sockets. Neither Django's cache nor channels-redis with Sentinels can close all of
 # its connections.

@@ -361,11 +361,9 @@ def test_import_time_read_does_not_break_commands_while_node_waits_for_cluster(
     silent = f"ws://127.0.0.1:{free_port()}/ws"
     machine.settings |= {"GOSSIP_BOOTSTRAP_PEERS": silent, "GOSSIP_FOUND_AFTER": "never"}
     machine.start()
-    eventually(
-        lambda: listens(machine.port) and "provisional" in str(machine.client.health()), within=60
-    )
+    eventually(lambda: listens(machine.port) and "provisional" in str(machine.client.health()))
     assert_only_loading_commands_get_the_default(machine, "Incomplete")
     machine.stop()
     assert_only_loading_commands_get_the_default(machine, "Unavailable")
     machine.start()
-    eventually(lambda: listens(machine.port), within=60)
+    eventually(lambda: listens(machine.port))

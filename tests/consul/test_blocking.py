@@ -22,7 +22,7 @@ from tests.api.test_routes import tokens
 from tests.consul.test_access import READS
 from tests.support.asgi import scope
 from tests.support.fake_node import NOW, FakeNode
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 __all__ = ["tokens"]
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from gossip.core.stats import MemberFilter, MemberView
 from gossip.testing.engine import diff_members
 from tests.support.fake_node import NOW, FakeNode
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 
 @pytest.mark.parametrize(

@@ -112,7 +112,7 @@ def test_traefik_restores_route_and_basic_auth_after_node_offering_service_resta
     node.stop()
     eventually(lambda: example.greetings() == {"404 page not found"})
     node.bring_up()
-    eventually(lambda: example.greetings() == {FIRST}, within=30)
+    eventually(lambda: example.greetings() == {FIRST})
     assert Client(example.ports["8000"]).get("/").status == 401
 
 
@@ -125,7 +125,7 @@ def test_stopped_service_is_removed_from_traefik_before_tag_expires(
     example: TraefikExample,
 ) -> None:
     example.jobs["python3"].kill()
-    eventually(lambda: example.greetings() == {"404 page not found"}, within=20)
+    eventually(lambda: example.greetings() == {"404 page not found"})
 
 
 def test_traefik_routes_to_new_instance_until_instance_node_is_killed(
@@ -170,7 +170,7 @@ def test_traefik_keeps_routing_while_local_node_restarts(
         example.announce("blog", SECOND)
         other.client.set("traefik/http/routers/blog/rule", "PathPrefix(`/blog`)")
         other.client.set("traefik/http/routers/blog/service", "blog@consulcatalog")
-        eventually(lambda: example.greetings("/blog") == {SECOND}, within=60)
+        eventually(lambda: example.greetings("/blog") == {SECOND})
 
     with ThreadPoolExecutor() as pool:
         restarting = pool.submit(restart)

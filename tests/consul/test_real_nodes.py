@@ -197,7 +197,7 @@ def test_memory_stays_near_limit_with_thousand_different_key_listing_requests(
         for number in range(1_000):
             request = get(f"/v1/kv/?recurse&separator={number}".encode())
             crowd.enter_context(connect(node.port, request))
-        eventually(is_full, within=120)
+        eventually(is_full)
         # Wait for the node, since the first 503 may come before it has accepted all connections.
         wait_until_idle(node)
         # Allow 45 KB per connection, since rejected clients use memory that `HELD` doesn't count.

@@ -32,7 +32,8 @@ from gossip.runtime.watch import ChangeFilter, ChangeKind, WatchRefused
 from gossip.testing.engine import MemoryEngine
 from tests.support.fake_node import FakeNode
 from tests.support.redis_server import Valkey
-from tests.support.runtime_fakes import MemoryJournal, memory_components, until
+from tests.support.runtime_fakes import MemoryJournal, memory_components
+from tests.support.waiting import until
 
 
 class Subject:

@@ -58,7 +58,7 @@ def ports(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[int]]:
     tls = f"ssl:{secure}:interface=127.0.0.1:privateKey={certified('localhost', directory)}"
     command = [sys.executable, "-m", "daphne", "-p", str(plain), "-e", tls, "guarded:application"]
     with BackgroundProcess(command, env=checkout_environment(), cwd=directory):
-        eventually(lambda: listens(plain) and listens(secure), within=60)
+        eventually(lambda: listens(plain) and listens(secure))
         yield [plain, secure]
 
 

@@ -76,7 +76,7 @@ def observe(server: str, directory: Path, peer: NodeProcess | None) -> dict[str,
         env |= {"WITH_NODE": "1", "NODE_ID": server, "GOSSIP_BOOTSTRAP_PEERS": peer.url}
     typed = f"-m {SERVERS[server].format(port=port)}"
     with serve(typed, env, directory) as process, ThreadPoolExecutor() as pool:
-        seen: dict[str, object] = {"home": eventually(lambda: answer(port, "/"), within=60)}
+        seen: dict[str, object] = {"home": eventually(lambda: answer(port, "/"))}
         seen["upload"] = answer(port, "/upload", b"x" * 3_000_000)
         seen["process"] = json.loads(request(port, "GET", "/process")[1])
         seen["chat"] = chat(port)
@@ -123,7 +123,7 @@ def test_event_stream_ends_on_sigterm_even_if_asgi_scope_has_no_server_address(
     }
     typed = f"-m uvicorn --port {port} tests.host.site.asgi:without_address"
     with serve(typed, env, tmp_path) as process:
-        eventually(lambda: answer(port, "/"), within=60)
+        eventually(lambda: answer(port, "/"))
         with opened(port, get(b"/cluster/gossip/events", b"Connection: close")) as sock:
             assert sock.recv(12) == b"HTTP/1.1 200"
             process.child.terminate()
@@ -240,7 +240,7 @@ def test_warning_about_missing_lifespan_is_logged_once_if_lifespan_is_disabled(
     }
     typed = f"-m {server.format(port=port)}"
     with serve(typed, env, tmp_path) as process:
-        assert eventually(lambda: answer(port, "/"), within=60) == answer(port, "/")
+        assert eventually(lambda: answer(port, "/")) == answer(port, "/")
         process.child.terminate()
         process.wait()
     assert process.text.count("event=no_lifespan") == warnings

@@ -57,7 +57,7 @@ def port(request, tmp_path_factory):
         "PORT": str(port),
     }
     with BackgroundProcess(command, env=env, cwd=directory):
-        eventually(lambda: listens(port), within=60)
+        eventually(lambda: listens(port))
         yield port
 
 

@@ -29,7 +29,7 @@ from gossip.runtime.interfaces import EpochOver, NodeInterface
 from gossip.runtime.registry import running
 from gossip.stores.loading import begin_epoch
 from gossip.stores.lock import EngineLock
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 
 @pytest.fixture

@@ -96,8 +96,8 @@ def wait_until_idle(node: NodeProcess) -> None:
         used.append(cpu_seconds(node.pid))
         return used[-1] - used[-10] < 0.015
 
-    eventually(node.client.is_ready, within=60)
-    eventually(rests, within=120)
+    eventually(node.client.is_ready)
+    eventually(rests)
 
 
 def peak(node: NodeProcess) -> int:

@@ -131,10 +131,10 @@ def test_standby_takes_over_after_cluster_keys_file_is_deleted(
 
     keys.write_text(write_key(new_key()))
     with started(standby):
-        eventually(lambda: said(standby, "standing_by"), within=20)
+        eventually(lambda: said(standby, "standing_by"))
         keys.unlink()
         redis.start()
-        eventually(lambda: said(standby, "taking_over"), within=20)
+        eventually(lambda: said(standby, "taking_over"))
         assert standby.stop() == 0
 
 
@@ -142,12 +142,12 @@ def test_standby_takes_over_after_cluster_keys_file_is_deleted(
 def test_worker_waits_for_redis_and_standby_waits_for_lease(directory: Path, redis: Valkey) -> None:
     first, second = worker(directory, redis), worker(directory, redis, "other")
     with started(first):
-        eventually(lambda: said(first, "standing_by"), within=20)
+        eventually(lambda: said(first, "standing_by"))
         assert first.stop() == 0
         first.start()
-        eventually(lambda: first.output.read_text().count("event=standing_by") == 2, within=20)
+        eventually(lambda: first.output.read_text().count("event=standing_by") == 2)
         redis.start()
-        eventually(lambda: said(first, "taking_over"), within=20)
+        eventually(lambda: said(first, "taking_over"))
         web = NodeProcess(free_port(), directory / "web", settings=first.settings)
         with started(web):
             web.wait_ready()
@@ -155,7 +155,7 @@ def test_worker_waits_for_redis_and_standby_waits_for_lease(directory: Path, red
             # missing standby.
             assert web.client.health()["reasons"] == []
         with started(second):
-            eventually(lambda: said(second, "standing_by"), within=20)
+            eventually(lambda: said(second, "standing_by"))
             assert second.stop() == 0
             with redis.paused():
                 # The worker stops cleanly, even though it can't ask Redis about a standby.
@@ -167,7 +167,7 @@ def test_worker_waiting_for_locked_database_stops_cleanly(directory: Path, redis
     redis.start()
     waiting = worker(directory, redis)
     with started(waiting):
-        eventually(lambda: said(waiting, "taking_over"), within=20)
+        eventually(lambda: said(waiting, "taking_over"))
         assert waiting.stop() == 0
         before = waiting.output.read_text().count("event=lease_taken")
         with closing(
@@ -175,9 +175,7 @@ def test_worker_waiting_for_locked_database_stops_cleanly(directory: Path, redis
         ) as database:
             database.execute("BEGIN IMMEDIATE")
             waiting.start()
-            eventually(
-                lambda: waiting.output.read_text().count("event=lease_taken") > before, within=20
-            )
+            eventually(lambda: waiting.output.read_text().count("event=lease_taken") > before)
             assert waiting.stop() == 0
 
 
@@ -196,7 +194,7 @@ def test_worker_epoch_keeps_increasing_after_database_is_restored_from_backup(
             backup.execute("UPDATE gossip_node SET epoch = 0")
         only.start()
         # The web process and Redis have seen a later epoch than the backup has.
-        eventually(lambda: only.epoch == last + 1, within=20)
+        eventually(lambda: only.epoch == last + 1)
         web.wait_ready()
         assert web.client.post("written", 1).status == 201
 
@@ -207,7 +205,7 @@ def test_local_redis_runs_until_worker_that_started_it_stops(directory: Path) ->
     first = Alone(ports[0], directory / "worker", settings=settings)
     web = WebOfOurs(ports[1], directory / "web", settings=settings)
     with started(first):
-        eventually((directory / "data" / SOCKET).is_socket, within=20)
+        eventually((directory / "data" / SOCKET).is_socket)
         with started(web):
             web.wait_ready()
             web.client.set("k", 1)
@@ -257,7 +255,7 @@ def test_active_worker_listens_on_configured_worker_port(directory: Path, redis:
             return probe.connect_ex(("127.0.0.1", port)) == 0
 
     with started(only):
-        eventually(listens, within=20)
+        eventually(listens)
 
 
 @pytest.mark.full
@@ -286,7 +284,7 @@ def test_web_process_without_worker_serves_stored_data_and_reports_cause(
                 )
             return False
 
-        eventually(lambda: says("Redis: "), within=20)
+        eventually(lambda: says("Redis: "))
         assert web.client.data() == {"k": 1}
         redis.start()
         eventually(lambda: says("No worker of this node answers"))

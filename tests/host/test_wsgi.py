@@ -77,7 +77,7 @@ class Site:
             return len(pages) >= workers
 
         with ThreadPoolExecutor(8) as pool:
-            eventually(enough, within=60)
+            eventually(enough)
         return pages
 
     def reprice(self, price: int, workers: int) -> dict[int, Page]:

@@ -58,7 +58,7 @@ def test_new_node_stays_unready_while_bootstrap_peer_is_at_its_connection_limit(
                     return False
                 return newcomer.client.stats()["linksClosed"] >= 5
 
-            eventually(was_sent_on_often, within=90)
+            eventually(was_sent_on_often)
             assert not newcomer.client.is_ready()
             # The full peer still accepts a legacy node, because legacy nodes can't follow a
             # referral to another member.

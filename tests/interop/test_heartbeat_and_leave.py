@@ -49,7 +49,7 @@ def test_earlier_release_relays_member_details_and_leave_between_upgraded_nodes(
             peers = node.client.get("/gossip/peers").json["peers"]
             return next(peer["heartbeatCount"] for peer in peers if peer["nodeId"] == node_id)
 
-        eventually(lambda: seen_as("active"), within=30)
+        eventually(lambda: seen_as("active"))
         eventually(lambda: heartbeats(old, leaving_id) >= 3 and heartbeats(leaving, old_id) >= 3)
         assert leaving.stop() == 0
         eventually(lambda: seen_as("inactive"))

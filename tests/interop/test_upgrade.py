@@ -46,7 +46,7 @@ def nodes(tmp_path: Path, old: Path) -> Iterator[list[NodeProcess]]:
             node.start()
         for node in nodes:
             node.wait_ready(60)
-        eventually(lambda: all_list_all(nodes), within=30)
+        eventually(lambda: all_list_all(nodes))
         yield nodes
     finally:
         for node in nodes:

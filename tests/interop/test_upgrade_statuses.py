@@ -48,7 +48,7 @@ def test_stop_restart_and_crash_of_peer_are_detected_across_releases(
             return True
 
         # This is shorter than the 30 seconds after which a silent connection is closed anyway.
-        eventually(check, within=20)
+        eventually(check)
 
     for subject in new, old:
         wait_for_status(subject, "active")

@@ -156,7 +156,7 @@ def wait_publishing(writer: NodeProcess, *consumers: Consumer, field: str = "key
         shell(writer, f"from gossip import services; services.{call}({PROBE!r}, 1)")
         return all(consumer.has_probe(field) for consumer in consumers)
 
-    eventually(arrives, within=60)
+    eventually(arrives)
 
 
 # Use `attached()` for a longer timeout. By default, a shell waits only a second to connect to the

@@ -102,7 +102,7 @@ class Replacement:
         ]
         for node in living:
             try:
-                eventually(lambda: node.client.data() == expected, within=30, pause=1.0)  # noqa: B023
+                eventually(lambda: node.client.data() == expected, pause=1.0)  # noqa: B023
             except AssertionError:
                 differing = node.client.data().items() ^ expected.items()
                 wrong.append(f"{len(differing)} keys differ at {node.port}: {list(differing)[:5]}")

@@ -18,7 +18,7 @@ from gossip.runtime.interfaces import OpenLink
 from tests.support.fake_hub import Link, Listening
 from tests.support.fake_node import FakeNode
 from tests.support.ports import free_port
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 WRITE = Worker.write, "k", b"1", None, None, None
 

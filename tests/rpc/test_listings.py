@@ -11,7 +11,7 @@ from gossip.rpc import protocol
 from gossip.rpc.remote import KEPT_STREAMS
 from gossip.runtime.interfaces import STEP
 from tests.contracts.test_node_interface import same_machine, socket_path
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 __all__ = ["socket_path"]
 

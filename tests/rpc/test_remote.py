@@ -31,7 +31,7 @@ from gossip.stores.sync_status import write_sync_status
 from tests.stores.databases import database_at
 from tests.support.fake_hub import Listening
 from tests.support.fake_node import FakeNode
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 STORED = [Entry(f"k{number:04}", 1, b"0") for number in range(STEP + 2)]
 

@@ -16,7 +16,7 @@ from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, WatchEnded, WatchRefused
 from tests.rpc.test_remote import World, alias, world
 from tests.support.fake_hub import Listening
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 __all__ = ["alias", "world"]
 

@@ -7,7 +7,8 @@ from gossip.core.events import FrameReceived, LinkClosed, LinkId, LinkOpened
 from gossip.runtime.connections import WAITING_FRAMES, WAITING_SIZE, LinkConnection
 from gossip.runtime.inbox import Inbox
 from tests.runtime.test_inbox import drain
-from tests.support.runtime_fakes import MemoryWire, until
+from tests.support.runtime_fakes import MemoryWire
+from tests.support.waiting import until
 
 ID = LinkId(7)
 

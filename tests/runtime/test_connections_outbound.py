@@ -3,7 +3,8 @@ import asyncio
 from structlog.testing import capture_logs
 
 from gossip.runtime.connections import HARD_BOUND, HIGH_WATER, Outbound
-from tests.support.runtime_fakes import MemoryWire, until
+from tests.support.runtime_fakes import MemoryWire
+from tests.support.waiting import until
 
 
 def outbound(wire: MemoryWire) -> tuple[Outbound, list[bool]]:

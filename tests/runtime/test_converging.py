@@ -12,7 +12,8 @@ from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
 from gossip.runtime.driver import Driver
 from gossip.runtime.interfaces import DialRefused, Hub, OpenLink
-from tests.support.runtime_fakes import MemoryJournal, no_fetcher, until
+from tests.support.runtime_fakes import MemoryJournal, no_fetcher
+from tests.support.waiting import until
 
 
 class End:

@@ -58,9 +58,9 @@ from tests.support.runtime_fakes import (
     ScriptedNode,
     explode,
     no_fetcher,
-    until,
     writing,
 )
+from tests.support.waiting import until
 
 ENTRY = Entry("k", 1, b"1")
 STARTED = Started(1)

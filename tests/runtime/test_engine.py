@@ -34,9 +34,9 @@ from tests.support.runtime_fakes import (
     ScriptedNode,
     explode,
     no_fetcher,
-    until,
     writing,
 )
+from tests.support.waiting import until
 
 PEER = PeerRecord(node_id="p")
 SLICES = ((Entry("a", 1, b"1"), Entry("b", 1, b"2")), (Entry("c", 1, b"3"),))

@@ -16,7 +16,7 @@ from gossip.runtime.watch import (
     WatchRefused,
 )
 from gossip.runtime.watchers import INTERNAL, WATCHERS, WatchCounts
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 JOINED = Notice(NoticeKind.PEER_JOINED, "0xpeer", "ws://peer/ws")
 EVERYTHING = ChangeFilter()

@@ -7,7 +7,7 @@ from gossip.core.events import Fetched
 from gossip.runtime.fetches import PARALLEL, FetchRunner
 from gossip.runtime.interfaces import Fetcher, FetchRefused
 from gossip.runtime.tasks import Tasks
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 
 def fetch(host: str = "peer.example") -> Fetch:

@@ -7,7 +7,7 @@ import pytest
 from gossip.core.user_messages import Outgoing
 from gossip.runtime import message_queue
 from gossip.runtime.message_queue import MessageQueue, SendRefused
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 
 class Node:

@@ -6,7 +6,7 @@ from structlog.testing import capture_logs
 from gossip.core.effects import SetTimer
 from gossip.core.events import Event, TimerFired
 from gossip.runtime.timers import Timers, instant
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 
 async def test_timer_fires_once_and_not_early() -> None:

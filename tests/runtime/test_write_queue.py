@@ -9,7 +9,7 @@ from gossip.core.errors import WriteRefused, WriteUnanswered, WriteUnconfirmed
 from gossip.core.events import KeyWrite, WriteRequested
 from gossip.runtime import write_queue
 from gossip.runtime.write_queue import LARGE_WAITING, SMALL_KEYS, WriteQueue
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 LARGE = [KeyWrite(str(number), b"1") for number in range(1_000)]
 

@@ -6,6 +6,7 @@ import httpx
 
 from tests.support.child_process import run_python
 from tests.support.node_process import NodeProcess
+from tests.support.waiting import DEADLINE
 
 NAME, PASSWORD = "operator", "correct horse battery"
 SUPERUSER = {"DJANGO_SUPERUSER_USERNAME": NAME, "DJANGO_SUPERUSER_PASSWORD": PASSWORD}
@@ -18,7 +19,7 @@ class Browser:
     def __init__(self, node: NodeProcess) -> None:
         # A login hashes its password, which takes many seconds on a busy machine.
         self._http = httpx.Client(
-            base_url=f"http://localhost:{node.port}", follow_redirects=True, timeout=60
+            base_url=f"http://localhost:{node.port}", follow_redirects=True, timeout=DEADLINE
         )
 
     def close(self) -> None:

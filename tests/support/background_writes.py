@@ -9,7 +9,7 @@ from typing import Any, Self
 import msgspec
 
 from tests.support.node_client import Client
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 
 class Traffic:
@@ -52,7 +52,7 @@ class Traffic:
         self._over.set()
         self._thread.join()
 
-    def wait_replicated(self, clients: list[Client], within: float = 30.0) -> None:
+    def wait_replicated(self, clients: list[Client], within: float = DEADLINE) -> None:
         """Wait until each of these nodes has exactly the `expected` data.
 
         Call this after the traffic has stopped. If a node still has other data after `within`

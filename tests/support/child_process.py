@@ -20,6 +20,7 @@ from typing import Any, Self
 
 from gossip.conf.variables import VARIABLES
 from tests.support.fork_server import WarmProcess, fits, run_in_fork
+from tests.support.waiting import DEADLINE
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -171,7 +172,7 @@ class BackgroundProcess:
     def lines(self) -> list[str]:
         return re.findall(r".*\n|.+", self.text)
 
-    def wait_for(self, text: str, timeout: float = 60.0) -> str:
+    def wait_for(self, text: str, timeout: float = DEADLINE) -> str:
         """Wait for a complete line that contains this text, and return the first such line."""
 
         def found() -> list[str]:
@@ -182,13 +183,13 @@ class BackgroundProcess:
         assert found(), f"no {text!r} in:\n{self.text}"
         return found()[0]
 
-    def wait(self, timeout: float = 20.0) -> int:
+    def wait(self, timeout: float = DEADLINE) -> int:
         """Wait for the end of the process and of its output, and return the exit code."""
         code = self.child.wait(timeout)
         self._reader.join(timeout)
         return code
 
-    def stop(self, number: int = signal.SIGTERM, timeout: float = 20.0) -> int:
+    def stop(self, number: int = signal.SIGTERM, timeout: float = DEADLINE) -> int:
         """Send a signal, and return the exit code."""
         self.child.send_signal(number)
         return self.wait(timeout)

@@ -9,9 +9,10 @@ from typing import NamedTuple
 
 from tests.support.child_process import Process, checkout_environment, run_command, running_process
 from tests.support.terminal import OnTerminal
+from tests.support.waiting import DEADLINE
 
 COMMAND = (sys.executable, "-m", "gossipnode")
-WITHIN = 60.0
+WITHIN = DEADLINE
 
 
 class Ended(NamedTuple):

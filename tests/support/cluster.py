@@ -9,7 +9,7 @@ from gossip.conf.cluster_key import new_key, write_key
 from tests.support.node_client import Client
 from tests.support.node_process import Launch, NodeProcess, Startable
 from tests.support.ports import free_ports
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 MESH = 16
 """A node with at most this many peers is expected to have a link to each of them."""
@@ -79,7 +79,7 @@ class Cluster(Startable):
                 node.start()
         # Wait longer than usual, because a fake peer from an earlier test may stay listed as
         # suspected for a minute.
-        self.wait_whole(90.0)
+        self.wait_whole()
 
     def wait_whole(self, within: float | None = None) -> None:
         """Wait until every node lists every other as active.
@@ -88,13 +88,13 @@ class Cluster(Startable):
         """
         # Scale the timeout with the cluster's size, because a slow machine starts only a few nodes
         # per second.
-        within = within or 30.0 + 3.0 * len(self.nodes)
+        within = within or DEADLINE + 3.0 * len(self.nodes)
         for node in self.nodes:
             node.wait_ready(within)
         for client in self.clients:
             eventually(partial(self._sees_all, client), within=within)
 
-    def wait_equal(self, within: float = 10.0) -> dict[str, Any]:
+    def wait_equal(self, within: float = DEADLINE) -> dict[str, Any]:
         """Wait until all nodes have the same versions and values; return the state."""
         return wait_for_equal_states(self.clients, within)
 
@@ -124,7 +124,7 @@ def with_key(directory: Path) -> dict[str, str]:
     return {"GOSSIP_CLUSTER_KEYS_FILE": str(file)}
 
 
-def wait_for_equal_states(clients: Sequence[Client], within: float) -> dict[str, Any]:
+def wait_for_equal_states(clients: Sequence[Client], within: float = DEADLINE) -> dict[str, Any]:
     def equal() -> dict[str, Any]:
         first, *rest = (comparable(client.state()) for client in clients)
         for other in rest:

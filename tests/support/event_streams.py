@@ -5,8 +5,9 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 
 from gossip.host.process import raise_limit
+from tests.support.waiting import DEADLINE
 
-TIMEOUT = 30.0
+TIMEOUT = DEADLINE
 
 
 @contextmanager

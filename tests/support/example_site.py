@@ -8,7 +8,7 @@ from shutil import copytree
 
 from tests.support.child_process import ROOT
 from tests.support.node_process import NodeProcess
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 EXAMPLE = ROOT / "docs" / "example"
 
@@ -54,7 +54,7 @@ class Instance(NodeProcess):
             *(script if word == "manage.py" else word for word in typed.split()),
         ]
 
-    def wait_ready(self, within: float = 60.0) -> None:
+    def wait_ready(self, within: float = DEADLINE) -> None:
         """Wait until the site answers. Raises `RuntimeError` if the process ended."""
 
         def answers() -> bool:

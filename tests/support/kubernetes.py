@@ -256,7 +256,7 @@ class Kubernetes:
     def wait_ready(self, pod: Pod) -> None:
         """Probe a pod until it is ready, and add it to the endpoints."""
         for probe in "startupProbe", "readinessProbe":
-            eventually(partial(pod.passes, probe), within=90)
+            eventually(partial(pod.passes, probe))
         self.endpoints = [*self.endpoints, pod]
 
     def expire_dns_cache(self) -> None:

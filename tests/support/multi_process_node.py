@@ -10,7 +10,7 @@ from tests.support.node_client import Client
 from tests.support.node_process import Launch, NodeProcess, Startable
 from tests.support.ports import free_ports
 from tests.support.redis_server import Valkey
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 
 class Worker(NodeProcess):
@@ -94,7 +94,7 @@ class ScaledNode(Startable):
         assert active.epoch, "no worker has taken over"
         return active
 
-    def wait_ready(self, within: float = 30.0) -> None:
+    def wait_ready(self, within: float = DEADLINE) -> None:
         """Wait until running web processes serve and running workers are active or stand by."""
         for process in self.web:
             if process.is_running:
@@ -111,7 +111,7 @@ class ScaledNode(Startable):
             assert active is not other_than
             return active
 
-        return eventually(taken_over, within=20)
+        return eventually(taken_over)
 
     def kill(self) -> None:
         """Kill all processes."""
@@ -130,7 +130,7 @@ class PlainNode(ScaledNode):
     def bring_up(self) -> None:
         self.redis.start()
         self.web[0].start()
-        eventually((self.data_dir / "processes.lock").exists, within=60)
+        eventually((self.data_dir / "processes.lock").exists)
         self.workers[0].start()
         self.wait_ready()
 
@@ -162,11 +162,11 @@ class Mixed:
                 assert ids - {client.node_id()} <= active, (client.port, statuses)
             return len(ids) == 1 + len(self.embedded)
 
-        eventually(whole, within=30)
+        eventually(whole)
 
     def wait_equal(self) -> dict[str, Any]:
         """Wait until all processes show the same state; return it."""
-        return wait_for_equal_states(self.clients, within=20)
+        return wait_for_equal_states(self.clients)
 
     def revive(self) -> None:
         """Start or resume all processes, and wait until they form one cluster."""

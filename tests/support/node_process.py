@@ -24,7 +24,7 @@ from tests.support.child_process import (
     stop_process,
 )
 from tests.support.node_client import Client
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 _APPLICATION = "gossipnode.asgi:application"
 _TAIL = 4_000
@@ -216,7 +216,7 @@ class NodeProcess(Startable):
         """The file for the output of the process, which `start` closes after the launch."""
         return self.output.open("ab")
 
-    def fail_to_start(self, within: float = 60.0) -> tuple[int, str]:
+    def fail_to_start(self, within: float = DEADLINE) -> tuple[int, str]:
         """Run the node until it exits by itself; return its exit code and standard error."""
         env = self.environment()
         ended = run_command(
@@ -227,14 +227,14 @@ class NodeProcess(Startable):
     def run(self, program: str) -> list[str]:
         """Run Python code in a new process with this node's settings. Return its output lines."""
         env = self.environment() | {"DJANGO_SETTINGS_MODULE": "gossipnode.settings"}
-        return run_python("-c", program, env=env, timeout=30, warm=True).stdout.splitlines()
+        return run_python("-c", program, env=env, timeout=DEADLINE, warm=True).stdout.splitlines()
 
     def environment(self) -> dict[str, str]:
         """The environment of the process."""
         own = {"PORT": str(self.port), "HOST": "127.0.0.1", "GOSSIP_DATA_DIR": str(self.data_dir)}
         return clean_environment() | own | self.settings
 
-    def wait_ready(self, within: float = 60.0) -> None:
+    def wait_ready(self, within: float = DEADLINE) -> None:
         """Wait until `/readyz` reports ready. Raises `RuntimeError` if the process ended."""
 
         def ready() -> bool:
@@ -244,7 +244,7 @@ class NodeProcess(Startable):
 
         eventually(ready, within=within)
 
-    def wait_ended(self, within: float = 30.0) -> int:
+    def wait_ended(self, within: float = DEADLINE) -> int:
         """Wait until the process exits by itself; return its exit code."""
         process = self._running
         code = process.wait(within)
@@ -276,7 +276,7 @@ class NodeProcess(Startable):
         """Kill the process, if it runs, like a crash (SIGKILL)."""
         self._end(signal.SIGKILL)
 
-    def stop(self, within: float = 10.0) -> int:
+    def stop(self, within: float = DEADLINE) -> int:
         """Stop the process (SIGTERM); return its exit code, which is negative for a signal."""
         return self._end(signal.SIGTERM, within)
 

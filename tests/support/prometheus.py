@@ -90,5 +90,5 @@ def configured(text: str) -> Iterator[Prometheus]:
                     return True
                 return False
 
-            eventually(answers, within=30)
+            eventually(answers)
             yield found

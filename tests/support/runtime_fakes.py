@@ -32,13 +32,6 @@ from gossip.runtime.timers import instant
 Script = Callable[[Event], list[Effect]]
 
 
-async def until(condition: Callable[[], object]) -> None:
-    """Let other tasks run until the condition holds. Fails after thirty seconds."""
-    async with asyncio.timeout(30):
-        while not condition():  # the conditions have no event to wait for
-            await asyncio.sleep(0.001)
-
-
 async def no_fetcher(fetch: Fetch) -> bytes:
     """A fetcher whose every request is refused."""
     raise interfaces.FetchRefused("nothing listens")

@@ -28,6 +28,6 @@ def catching_up(newcomer: NodeProcess, source: NodeProcess) -> Iterator[None]:
         source.pause()
         stack.callback(source.resume)
         newcomer.start()
-        legacy = eventually(connected, within=60)
+        legacy = eventually(connected)
         legacy.send("join", {"nodeId": "legacy", "apiEndpoint": f"http://127.0.0.1:{CLOSED}"})
         yield

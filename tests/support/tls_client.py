@@ -13,6 +13,7 @@ from websockets.asyncio.client import ClientConnection, connect
 from gossip.testing.loop import BackgroundLoop
 from tests.support.nginx import NAME, Nginx
 from tests.support.node_client import TIMEOUT, Answer, Client, Peer
+from tests.support.waiting import DEADLINE
 
 
 class TlsClient(Client):
@@ -30,7 +31,7 @@ class TlsClient(Client):
         self, method: str, path: str, body: bytes | None = None, **headers: str
     ) -> Iterator[HTTPResponse]:
         """Send one request; yield the response, whose body is not read yet."""
-        raw = socket.create_connection(("127.0.0.1", self.port), timeout=15)
+        raw = socket.create_connection(("127.0.0.1", self.port), timeout=DEADLINE)
         with self._trust.wrap_socket(raw, server_hostname=NAME) as tls:
             connection = HTTPConnection(NAME)
             connection.sock = tls

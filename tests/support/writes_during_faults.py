@@ -38,7 +38,7 @@ class Load:
     def wait_for_more(self, more: int = 50) -> None:
         """Wait until this many more writes are acknowledged."""
         wanted = self.ledger.acknowledged + more
-        eventually(lambda: self.ledger.acknowledged >= wanted, within=30)
+        eventually(lambda: self.ledger.acknowledged >= wanted)
 
     def stop(self) -> None:
         self._stop.set()
@@ -121,7 +121,7 @@ def standing_by(mixed: Mixed, worker: Worker) -> Iterator[None]:
     workers[workers.index(usual)] = worker
     try:
         worker.start()
-        eventually(worker.has_its_part, within=30)
+        eventually(worker.has_its_part)
         yield
     finally:
         worker.kill()

@@ -19,7 +19,7 @@ from gossip.transport.client import WebsocketDialer
 from gossip.transport.resolver import Resolver
 from tests.support.fake_hub import Link, Listening
 from tests.support.ports import free_port
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 Handler = Callable[[ServerConnection], Any]
 

@@ -23,7 +23,7 @@ from tests.support.fake_hub import Link, Listening
 from tests.support.fake_resolver import leading_to, silent
 from tests.support.ports import free_port
 from tests.support.raw_http_server import http_peer, sized
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 HERE = "127.0.0.1"
 THERE = "127.0.9.2"

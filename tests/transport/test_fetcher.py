@@ -15,7 +15,7 @@ from gossip.transport.fetcher import READ_SIZE, HttpFetcher
 from gossip.transport.resolver import Candidates, Resolver
 from tests.support.ports import free_port
 from tests.support.raw_http_server import answer, chunked, chunks, http_peer, sized
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 BODY = b'{"data":{}}'
 CHUNKED = "Transfer-Encoding: chunked"

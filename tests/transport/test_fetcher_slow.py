@@ -6,7 +6,7 @@ from gossip.core.effects import Fetch
 from gossip.transport.fetcher import LARGE, LARGE_AT_ONCE, SLOWEST, HttpFetcher
 from gossip.transport.resolver import Resolver
 from tests.support.raw_http_server import answer, sized
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 
 async def test_fetch_timeout_grows_with_bytes_received() -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from gossip.transport.resolver import MAX_PENDING, Lookups
 from tests.support.child_process import run_python
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 
 class Server:

@@ -28,8 +28,7 @@ from tests.support.fake_resolver import leading_to
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.raw_http_server import http_peer, sized
-from tests.support.runtime_fakes import until
-from tests.support.waiting import eventually
+from tests.support.waiting import eventually, until
 from tests.transport.test_connecting import HERE, linked, node
 
 

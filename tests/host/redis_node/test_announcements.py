@@ -15,7 +15,7 @@ from gossip.host.redis import announcements
 from gossip.host.redis.backends import open_layer
 from gossip.runtime.tasks import cancel
 from tests.support.redis_server import Valkey, replicated
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 
 class Ears:

@@ -26,7 +26,8 @@ from gossip.runtime.interfaces import TakenOver
 from gossip.stores.loading import begin_epoch
 from tests.stores.databases import execute
 from tests.support.redis_server import Valkey
-from tests.support.runtime_fakes import memory_components, until
+from tests.support.runtime_fakes import memory_components
+from tests.support.waiting import until
 
 EPOCH = 1
 

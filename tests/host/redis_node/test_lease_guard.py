@@ -11,7 +11,7 @@ from gossip.host.redis.lease_guard import TRUSTED, LeaseGuard
 from gossip.runtime.interfaces import TakenOver
 from gossip.utils.log import Outage
 from tests.support.redis_server import Valkey
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 EPOCH = 7
 TERM = 30.0

@@ -15,7 +15,8 @@ from gossip.rpc.snapshot import EncodedMembers, parse, take
 from gossip.runtime.engine import Engine
 from gossip.runtime.timers import instant
 from tests.support.fake_node import FakeNode
-from tests.support.runtime_fakes import EmptyPast, memory_components, until
+from tests.support.runtime_fakes import EmptyPast, memory_components
+from tests.support.waiting import until
 
 
 class Past(EmptyPast):

@@ -23,7 +23,7 @@ from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import upsert_entries
 from tests.support.fake_hub import Listening
 from tests.support.fake_node import FakeNode
-from tests.support.runtime_fakes import until
+from tests.support.waiting import until
 
 
 @pytest.fixture

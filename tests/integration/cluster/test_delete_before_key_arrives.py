@@ -56,7 +56,7 @@ def test_delete_takes_effect_even_if_node_has_not_received_the_key_yet(proxied) 
     for stall in stalls:
         stall.end()
 
-    cluster.wait_equal(within=30)
+    cluster.wait_equal()
     assert writer.data() == deleter.data() == {"conditional": 1, "kept": 1}
 
 

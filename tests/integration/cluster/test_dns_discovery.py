@@ -74,7 +74,7 @@ def test_nodes_join_through_one_dns_name_with_several_addresses(start: Start) ->
 
     nodes = [begin(address) for address in addresses]
     for node in nodes:
-        eventually(lambda node=node: active(node) == len(nodes) - 1, within=45)
+        eventually(lambda node=node: active(node) == len(nodes) - 1)
 
 
 def test_unresponsive_dns_server_does_not_delay_pages_peers_or_shutdown(start: Start) -> None:
@@ -101,4 +101,4 @@ def test_node_joins_when_first_dns_server_is_unresponsive(start: Start) -> None:
             f"ws://seed.example:{seed.port}/ws",
             resolv_conf="nameserver 127.0.12.1\nnameserver 127.0.12.2\n",
         )
-        eventually(lambda: active(node) == 1, within=30)
+        eventually(lambda: active(node) == 1)

@@ -131,7 +131,7 @@ def test_client_prefers_partitioned_node_with_data_to_node_that_has_never_synced
         with NodeProcess(free_port(), tmp_path / "lost", settings=settings) as lost:
             last.client.set("k", 1)
             lost.kill()
-        eventually(lambda: mark(last) == "minority", within=60)
+        eventually(lambda: mark(last) == "minority")
         urls = f"{url(provisional)},{url(last)}"
         script, file = Script(urls, tmp_path), tmp_path / "old.jsonl"
         assert (script("get", "k").output, script("list").output) == ("1\n", "k\t1\n")
@@ -187,7 +187,7 @@ def test_reading_missing_key_raises_unavailable_while_initial_sync_is_stalled(
             # the value, which needs no extra space.
             client.set("held", "here")
             large.resume()
-            eventually(lambda: client.health().reasons[0].startswith("behind"), within=120)
+            eventually(lambda: client.health().reasons[0].startswith("behind"))
             check_no_absence(small, tmp_path)
             with pytest.raises(Unavailable, match="behind"):
                 asyncio.run(read_missing())

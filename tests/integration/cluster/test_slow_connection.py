@@ -55,7 +55,7 @@ def test_slow_member_is_told_of_dropped_messages_while_fast_member_receives_all(
             assert last < 1_000, "the thin line takes all"
         eventually(lambda: f"faster than 127.0.0.1:{proxy} can" in " ".join(a.health().reasons))
         thin_line.end()
-        eventually(lambda: a.send("news", [-1]) or slow.done(), within=60)
+        eventually(lambda: a.send("news", [-1]) or slow.done())
         assert fast.result(20) == list(range(last + 1))
         heard = slow.result()
     # Wherever messages are missing, the slow member's listener must have received a `Gap`.

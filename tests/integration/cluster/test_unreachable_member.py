@@ -56,7 +56,7 @@ def test_nodes_advertising_same_public_url_stay_active_and_replicate(tmp_path: P
     with started(*nodes):
         for node in nodes:
             node.wait_ready()
-        eventually(lambda: all_listed(cluster), within=20)
+        eventually(lambda: all_listed(cluster))
         for node in nodes[1:]:
             eventually(lambda: f"unreachable: This node can't connect to {shared}" in reasons(node))  # noqa: B023
         stays(cluster)

@@ -104,7 +104,7 @@ def test_backup_removes_partial_files_on_sigterm(node: NodeProcess, tmp_path: Pa
         # Hold a lock that blocks the backup, so that the signal arrives while it is running.
         other.executescript("PRAGMA journal_mode=DELETE; BEGIN EXCLUSIVE")
         with running_process(command, env=node.environment()) as process:
-            eventually(lambda: any(backups.glob(".one.*/gossip.sqlite3")), within=30)
+            eventually(lambda: any(backups.glob(".one.*/gossip.sqlite3")))
             process.terminate()
             other.rollback()
             process.wait(60)

@@ -63,7 +63,7 @@ class Clone(ExitStack):
     def start(self, line):
         terminal = self.enter_context(Terminal(line, self.directory))
         events = "standing_by|node" if "--no-web" in line else "standing_by|listening"
-        eventually(lambda: terminal.events(events) or terminal.child.poll() is not None, within=60)
+        eventually(lambda: terminal.events(events) or terminal.child.poll() is not None)
         assert terminal.child.poll() is None, terminal.text
         return terminal
 
@@ -120,8 +120,8 @@ def assert_reaches(peer, port):
 
     value = peer.set("counter", 0)
     peer.set("counter", value)
-    eventually(lambda: listed() == [(f"ws://localhost:{port}/ws", "active")], within=60)
-    eventually(lambda: Client(port).read("counter").json.get("data") == value, within=60)
+    eventually(lambda: listed() == [(f"ws://localhost:{port}/ws", "active")])
+    eventually(lambda: Client(port).read("counter").json.get("data") == value)
 
 
 @on_default_ports

@@ -91,7 +91,7 @@ def test_demo_starts_cluster_survives_worker_crash_and_cleans_up(temporary: Path
         (worker,) = re.findall(r"a worker, pid (\d+)", printed)
         os.kill(int(worker), signal.SIGKILL)
         shown.wait_for("worker-1 ended (SIGKILL)")
-        eventually(lambda: clients[-1].post("after", 1).status == 201, within=20)
+        eventually(lambda: clients[-1].post("after", 1).status == 201)
         shown.child.send_signal(signal.SIGINT)
         assert shown.child.wait(20) == 0
         assert shown.processes() == []
@@ -103,9 +103,9 @@ def test_killed_demo_leaves_no_processes(temporary: Path) -> None:
     with Demo(temporary, free_row(PORTS).start) as shown:
         shown.wait_for("starting")
         # Wait for every process except the standby worker, which starts last.
-        eventually(lambda: len(shown.processes()) == 6, within=20)
+        eventually(lambda: len(shown.processes()) == 6)
         shown.child.kill()
-        eventually(shown.leaves_nothing, within=20)
+        eventually(shown.leaves_nothing)
 
 
 def test_demo_exits_with_error_if_port_is_in_use(temporary: Path) -> None:

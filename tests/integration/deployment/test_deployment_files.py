@@ -159,7 +159,7 @@ def test_docker_health_check_succeeds_and_ignores_proxy_variables(
     with ExitStack() as ending, Trap() as trap:
         node.start()
         ending.callback(node.kill)
-        eventually(lambda: health_check(node.port, **settings) == 0, within=60)
+        eventually(lambda: health_check(node.port, **settings) == 0)
         proxies = dict.fromkeys(("http_proxy", "https_proxy"), f"http://127.0.0.1:{trap.port}")
         assert health_check(node.port, **settings, **proxies) == 0
         assert trap.requests == []

@@ -101,7 +101,7 @@ class Story:
             assert (health["status"], health["peers"]["active"]) == ("healthy", 2), health
             return self.has_everything(pod)
 
-        eventually(lambda: all(map(is_whole, self.pods)), within=60)
+        eventually(lambda: all(map(is_whole, self.pods)))
 
     def ids(self) -> list[str]:
         return [pod.request("GET", "/gossip/peers").json["peers"][0]["nodeId"] for pod in self.pods]
@@ -121,7 +121,7 @@ class Story:
         for pod in self.pods:
             self.cluster.create(pod)
         for pod in self.pods:
-            eventually(partial(pod.passes, "startupProbe"), within=90)
+            eventually(partial(pod.passes, "startupProbe"))
         assert not any(pod.passes("readinessProbe") for pod in self.pods)
         self.cluster.expire_dns_cache()
         for pod in self.pods:

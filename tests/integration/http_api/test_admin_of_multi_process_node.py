@@ -35,7 +35,7 @@ def test_admin_works_with_daphne_worker_redis_and_postgres(tmp_path, postgres_se
         node.bring_up()
         peer.bring_up()
         peer_id = peer.client.node_id()
-        eventually(lambda: web.client.statuses().get(peer_id) == "active", within=30)
+        eventually(lambda: web.client.statuses().get(peer_id) == "active")
         assert make_user(web) == ""
         browser = stack.enter_context(closing(Browser(web)))
         assert "Log out" in browser.log_in().text
@@ -70,15 +70,15 @@ def test_admin_works_with_daphne_worker_redis_and_postgres(tmp_path, postgres_se
         eventually(lambda: "motd" not in peer.client.data())
 
         peer.kill()
-        eventually(lambda: "Forget…" in browser.get(MEMBERS), within=30)
+        eventually(lambda: "Forget…" in browser.get(MEMBERS))
         forgotten = browser.post(f"{MEMBERS}now/members/forget/?node_id={peer_id}")
         assert "Forgotten: zulu" in forgotten.text
         assert "zulu" in browser.get("/admin/")
-        eventually(lambda: "zulu" in browser.get(HISTORY), within=30)
+        eventually(lambda: "zulu" in browser.get(HISTORY))
 
         # Without its worker, each page either opens with a warning or explains why it can't.
         worker.kill()
-        eventually(lambda: 'class="warning"' in browser.get(f"{ENTRIES}add/"), within=30)
+        eventually(lambda: 'class="warning"' in browser.get(f"{ENTRIES}add/"))
         for path in pages:
             assert browser.status(path) in {httpx.codes.OK, httpx.codes.SERVICE_UNAVAILABLE}, path
         refused = browser.post(f"{ENTRIES}add/", key="late", value="1", seen="0")

@@ -54,7 +54,7 @@ asyncio.run(main())
         for node in cluster:
             program = watching.replace('"watching"', f'"watching/{node.port}"')
             watchers.append(threads.submit(node.run, PROGRAM + program))
-        eventually(lambda: len(here.client.data("watching/")) == 2, within=30)
+        eventually(lambda: len(here.client.data("watching/")) == 2)
         here.run(PROGRAM + writing)
         for watcher in watchers:
             watcher.result()
@@ -76,7 +76,7 @@ print(turn - 1)
 """
     with ThreadPoolExecutor(1) as thread:
         writer = thread.submit(node.run, PROGRAM + writing)
-        eventually(lambda: node.client.data("turn/000").get("turn/000", 0) > 2, within=30)
+        eventually(lambda: node.client.data("turn/000").get("turn/000", 0) > 2)
         node.kill()
         acknowledged = int(writer.result()[-1])
     node.bring_up()

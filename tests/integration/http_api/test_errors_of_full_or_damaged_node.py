@@ -61,7 +61,7 @@ def test_alerts_fire_near_storage_quota_and_for_damaged_key(tmp_path: Path) -> N
             node.client.set(f"key/{stats['keys']}", VALUE)
         with prometheus([node.port]) as server:
             wanted = {"GossipStateNearQuota", "GossipKeysDamaged"}
-            eventually(lambda: server.firing().keys() == wanted, within=30)
+            eventually(lambda: server.firing().keys() == wanted)
             assert "% of its storage quota" in server.firing()["GossipStateNearQuota"]
 
 

@@ -143,7 +143,7 @@ def test_node_leaves_without_alerts_and_catches_up(shell: ManualShell, tmp_path:
 def test_last_running_node_is_isolated_and_fires_trouble_alert(tmp_path: Path) -> None:
     with safe_cluster(tmp_path, 2) as (first, second), discovering_prometheus(first) as server:
         second.stop()
-        eventually(lambda: set(server.firing()) == {"GossipTrouble"}, within=60)
+        eventually(lambda: set(server.firing()) == {"GossipTrouble"})
         health = first.client.health()
         assert health["status"] == "isolated"
         assert [reason.partition(":")[0] for reason in health["reasons"]] == ["bootstrap"]

@@ -87,7 +87,7 @@ def test_example_service_tracks_prices_and_answers_queries_after_node_restart(
                 asker.delete("prices/milk")
                 asker.set("prices/coffee", 5)
                 cluster.revive()
-                eventually(lambda: serves(tea=4, milk=None, coffee=5), within=60)
+                eventually(lambda: serves(tea=4, milk=None, coffee=5))
 
 
 def test_generated_typescript_client_compiles_without_casts_and_runs(tmp_path: Path) -> None:

@@ -65,7 +65,7 @@ def test_feature_flag_from_install_guide_controls_home_page_and_is_editable_in_a
         BackgroundProcess(server, env=project.environment, cwd=tmp_path),
         closing(Browser(NodeProcess(project.port, tmp_path / "unused"))) as browser,
     ):
-        eventually(lambda: listens(project.port), within=60)
+        eventually(lambda: listens(project.port))
         assert browser.get("/") == "Sale!"
         browser.log_in()
         [entries] = re.findall(r'href="([^"]*)">Entries<', browser.get("/admin/"))

@@ -72,7 +72,7 @@ class Machine:
         self.state.mkdir(int(SERVICE["StateDirectoryMode"], 8), parents=True, exist_ok=True)
         variables = self.local(ENVIRONMENT.replace("10.0.0.1", self._address))
         self.node = self.shell.start(f"{variables} {self.local(SERVICE['ExecStart'])}")
-        eventually(lambda: listens(self._ports[self._address]), within=60)
+        eventually(lambda: listens(self._ports[self._address]))
 
     def start_gunicorn(self, port: int, variables: str = SETTINGS) -> None:
         self.gunicorn = self.shell.start(
@@ -128,7 +128,7 @@ def test_two_machine_guide_replicates_flag_and_serves_it_while_nodes_are_down(
     eventually(lambda: "GOSSIP_FOUND_AFTER is never" in str(second.api.health()))
     assert (second.page(), second.api.is_ready()) == (500, False)
     first.start_node()
-    eventually(lambda: second.page() == "Sale!", within=60)
+    eventually(lambda: second.page() == "Sale!")
 
 
 @pytest.mark.full

@@ -26,7 +26,7 @@ def fires(server: Prometheus, alert: str, expected: str = "") -> None:
 
 def quiet(server: Prometheus) -> None:
     """Wait until no alert fires."""
-    eventually(lambda: server.firing() == {}, within=30)
+    eventually(lambda: server.firing() == {})
 
 
 def test_member_silent_alert_includes_member_name_and_clears_after_restart(tmp_path: Path) -> None:
@@ -105,7 +105,7 @@ def test_dashboard_shows_memory_and_cpu_of_both_worker_and_web_process(tmp_path)
         ScaledNode(tmp_path / "scaled", web=1, workers=1) as scaled,
         prometheus([scaled.web[0].port]) as server,
     ):
-        eventually(lambda: all(len(server.query(query)) == 1 for query in memory + cpu), within=30)
+        eventually(lambda: all(len(server.query(query)) == 1 for query in memory + cpu))
         assert [series["__name__"] for query in memory for series in server.query(query)] == [
             "gossip_worker_resident_memory_bytes",
             "process_resident_memory_bytes",

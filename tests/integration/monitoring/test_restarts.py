@@ -47,7 +47,7 @@ def test_metrics_show_crashes_of_daphne_and_worker(tmp_path):
         web.client.set("k", 1)
         node.workers[0].kill()
         node.workers[0].start()
-        eventually(lambda: metrics(web, CRASHES) == {CRASHES: 1}, within=60)
+        eventually(lambda: metrics(web, CRASHES) == {CRASHES: 1})
 
 
 def test_documented_commands_forget_replaced_container(tmp_path):
@@ -59,7 +59,7 @@ def test_documented_commands_forget_replaced_container(tmp_path):
         shell.install("gossipnode", [sys.executable, "-m", "gossipnode"])
         shell.execute(f"export GOSSIP_URL=http://localhost:{permanent.port}")
         old.stop()
-        eventually(lambda: metrics(permanent, absent) == {absent: 1}, within=60)
+        eventually(lambda: metrics(permanent, absent) == {absent: 1})
         # The second time, there is nothing to forget.
         for line in recipe.splitlines() * 2:
             assert shell.execute(line).returncode == 0

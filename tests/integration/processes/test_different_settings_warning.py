@@ -36,7 +36,7 @@ def logged(process, *texts):
     def lines():
         return [it for it in process.output.read_text().splitlines() if any(map(it.count, texts))]
 
-    return eventually(lines, within=20)[0]
+    return eventually(lines)[0]
 
 
 def health(process):
@@ -64,16 +64,16 @@ def test_differing_settings_are_reported_until_rolling_restart_completes(
         assert said.count("GOSSIP_") == 1
         assert "atlantis" not in said
     start("peer", free_port(), GOSSIP_DATA_DIR=f"{web.data_dir}2", GOSSIP_BOOTSTRAP_PEERS=web.url)
-    eventually(lambda: health(web)["status"] == "healthy", within=20)
+    eventually(lambda: health(web)["status"] == "healthy")
 
     # Either `second` or the web process may take over from `first`. In both cases, those two
     # processes then disagree about GOSSIP_FANOUT.
     second = start("worker2", **new, GOSSIP_FANOUT="5")
     first.stop()
-    eventually(lambda: "FANOUT" in (it := disagreement(web)) and "REGION" not in it, within=20)
+    eventually(lambda: "FANOUT" in (it := disagreement(web)) and "REGION" not in it)
     start("worker3", **new)
     second.stop()
-    eventually(lambda: web.client.is_ready() and not disagreement(web), within=20)
+    eventually(lambda: web.client.is_ready() and not disagreement(web))
 
 
 def test_standby_logs_worker_failure_after_kill_but_not_after_graceful_stop(start):

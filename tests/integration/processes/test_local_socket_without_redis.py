@@ -81,8 +81,8 @@ def test_uvicorn_processes_share_one_node_and_take_over_after_crash(tmp_path: Pa
         # replaces the killed one.
         runner = int(read_holder(node.data_dir)["pid"])
         os.kill(runner, signal.SIGKILL)
-        eventually(lambda: int(read_holder(node.data_dir)["pid"]) != runner, within=30)
-        eventually(lambda: node.client.post("after", 1).status == 201, within=30)
+        eventually(lambda: int(read_holder(node.data_dir)["pid"]) != runner)
+        eventually(lambda: node.client.post("after", 1).status == 201)
         # Retry, because some processes may not have connected to the new worker yet.
         wanted = {"after", *(f"k{number}" for number in range(50))}
         eventually(lambda: node.client.get("/gossip/data").json.get("data", {}).keys() == wanted)

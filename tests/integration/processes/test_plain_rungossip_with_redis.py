@@ -75,7 +75,7 @@ def events(process, name):
 
 
 def logged(process, name):
-    return eventually(lambda: events(process, name), within=60)[0]
+    return eventually(lambda: events(process, name))[0]
 
 
 def assert_stays_web_process(process, why):

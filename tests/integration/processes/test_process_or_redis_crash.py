@@ -43,7 +43,7 @@ def test_metrics_and_health_show_the_active_worker_and_a_missing_standby(mixed: 
     assert reason.startswith("standby: none since 20")
     assert "gossip_standby_timestamp_seconds 0.0" in metrics()
     standby.start()
-    eventually(lambda: client.health()["reasons"] == [], within=20)
+    eventually(lambda: client.health()["reasons"] == [])
 
 
 def test_a_stopping_worker_hands_over_and_the_node_stays_active(mixed: Mixed) -> None:
@@ -152,7 +152,7 @@ def test_standby_replaces_worker_that_is_cut_off_from_redis(mixed: Mixed) -> Non
         assert first.stop() == 0
         scaled.wait_for_active(first)
         first.start()
-        eventually(first.has_its_part, within=20)
+        eventually(first.has_its_part)
         load.wait_for_more()
         network.disturb_node(Trouble.HALF_OPEN, 0, 0)
         scaled.wait_for_active(cut_off)

@@ -126,7 +126,7 @@ def test_cache_is_invalid_after_standby_replaces_frozen_worker() -> None:
         keep(reader, "k", 1)
         reader("block()")
         scaled.active.pause()
-        eventually(lambda: client.post("k", 2).status == 201, within=60)
+        eventually(lambda: client.post("k", 2).status == 201)
         assert reader("kept('k'), unblocked.set(), value('k')") == [False, None, 2]
         keep(reader, "k", 2)
 
@@ -272,7 +272,7 @@ def test_database_fallback_raises_for_missing_key_if_node_never_caught_up(
     silent = f"ws://127.0.0.1:{free_port()}/ws"
     node.settings |= {"GOSSIP_BOOTSTRAP_PEERS": silent, "GOSSIP_FOUND_AFTER": "never"}
     node.start()
-    eventually(lambda: listens(node.port) and node.client.post("k", 1).status == 201, within=60)
+    eventually(lambda: listens(node.port) and node.client.post("k", 1).status == 201)
     node.stop()
     with shell(node, green=green) as reader:
         assert reader("value('k')") == 1

@@ -37,9 +37,9 @@ def test_node_recovers_after_redis_failover_behind_same_address(node: ScaledNode
         network.lead(0, other.port)
         other.call("REPLICAOF", "NO", "ONE")
         node.redis.call("REPLICAOF", "127.0.0.1", other.port)
-        eventually(lambda: first.post("after", 2).status == 201, within=20)
-        eventually(lambda: second.data() == {"before": 1, "after": 2}, within=20)
-        eventually(lambda: all(client.is_ready() for client in node.clients), within=20)
+        eventually(lambda: first.post("after", 2).status == 201)
+        eventually(lambda: second.data() == {"before": 1, "after": 2})
+        eventually(lambda: all(client.is_ready() for client in node.clients))
 
 
 def test_node_keeps_working_when_redis_is_full_and_logs_once(node: ScaledNode) -> None:
@@ -47,11 +47,11 @@ def test_node_keeps_working_when_redis_is_full_and_logs_once(node: ScaledNode) -
         first, second = node.clients
         active = node.active
         node.redis.call("CONFIG", "SET", "maxmemory", "1")
-        eventually(lambda: "lease_failing" in active.output.read_text(), within=20)
+        eventually(lambda: "lease_failing" in active.output.read_text())
         first.set("full", 2)
         assert second.read("full").json["data"] == 2
         node.redis.call("CONFIG", "SET", "maxmemory", "0")
-        eventually(lambda: "lease_recovered" in active.output.read_text(), within=20)
+        eventually(lambda: "lease_recovered" in active.output.read_text())
         assert node.active is active
         said = active.output.read_text()
         assert said.count("lease_failing") == said.count("lease_recovered") == 1
@@ -71,7 +71,7 @@ def test_new_web_process_finds_local_worker_while_redis_rejects_writes(
             (node.redis.directory / "dump.rdb").mkdir()
             node.redis.call("CONFIG", "SET", "save", "3600 1")
             node.redis.call("BGSAVE")
-        eventually(lambda: not node.redis.call("EXISTS", "{gossip}:place"), within=20)
+        eventually(lambda: not node.redis.call("EXISTS", "{gossip}:place"))
         late.start()
         late.wait_ready(20)
         late.client.set("k", 1)
@@ -103,7 +103,7 @@ def test_worker_exits_with_error_on_redis_cluster_redirect(node: ScaledNode) -> 
     with member(bus) as owner, member(free_port()) as other:
         owner.call("CLUSTER", "ADDSLOTSRANGE", 0, 16_383)
         other.call("CLUSTER", "MEET", "127.0.0.1", owner.port, bus)
-        eventually(lambda: b"cluster_state:ok" in other.call("CLUSTER", "INFO"), within=20)
+        eventually(lambda: b"cluster_state:ok" in other.call("CLUSTER", "INFO"))
         worker.settings["GOSSIP_REDIS_URL"] = other.tcp_url
         code, errors = worker.fail_to_start(20)
     assert (code, "standing_by" in errors) == (1, False)

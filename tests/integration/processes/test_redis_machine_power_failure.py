@@ -54,4 +54,4 @@ def lose_both() -> None:
                 assert process.cpu_seconds() - before < WATCHED / 4
             assert client.data() == {"before": 1}
             add_address(HOST)
-            eventually(lambda: client.post("after", 3).status == 201, within=20)
+            eventually(lambda: client.post("after", 3).status == 201)

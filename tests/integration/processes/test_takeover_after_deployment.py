@@ -28,7 +28,7 @@ def test_daphne_takes_over_when_new_migration_needs_new_code(tmp_path, settings,
     worker = Shop(tmp_path / "worker", settings, options=["--no-web"], **web.environment())
     web.manage("migrate")
     with started(worker):
-        eventually(lambda: "event=node " in worker.log(), within=60)
+        eventually(lambda: "event=node " in worker.log())
         with web:
             web.client.set("before", 1)
             web.add({"shop/models.py": NEW_CODE})

@@ -65,7 +65,7 @@ def test_takeover_waits_for_worker_paused_inside_transaction(mixed: Mixed) -> No
         assert other.stop() == 0
         mixed.scaled.wait_for_active(other)
         other.start()
-        eventually(lambda: "take_over_waits" in other.tail(), within=30)
+        eventually(lambda: "take_over_waits" in other.tail())
         halting.resume()
         assert halting.wait_ended() == 1
         mixed.scaled.wait_for_active(halting)

@@ -74,7 +74,7 @@ class Deployment(NodeProcess):
         self.start()
         try:
             with httpx.Client(base_url=url, transport=transport, timeout=60) as direct:
-                eventually(lambda: self._is_ready(direct), within=60)
+                eventually(lambda: self._is_ready(direct))
                 yield direct
         finally:
             # Don't kill the process, because gunicorn's worker would survive that.

@@ -123,14 +123,14 @@ def wait_together(nodes: Iterable[NodeProcess]) -> None:
     """Wait until these nodes list each other, and nobody else, as active."""
     ids = {node.client.node_id(): node for node in nodes}
     for own, node in ids.items():
-        eventually(partial(lists, node, ids.keys() - {own}), within=30)
+        eventually(partial(lists, node, ids.keys() - {own}))
 
 
 def change(nodes: list[NodeProcess], old: str, new: str) -> None:
     """Rotate the key of running nodes: add the new one, prefer it, remove the old one."""
     for keys in (old, new), (new, old), (new,):
         give(nodes, *keys)
-        eventually(partial(all_accept, nodes, *keys), within=30)
+        eventually(partial(all_accept, nodes, *keys))
     wait_together(nodes)
 
 

@@ -34,7 +34,7 @@ def test_keys_command_lists_both_active_and_departed_members(tmp_path: Path) -> 
     with cluster:
         here_id, away_id = here.client.node_id(), away.client.node_id()
         assert away.stop() == 0
-        eventually(lambda: away_id not in here.client.statuses(), within=30)
+        eventually(lambda: away_id not in here.client.statuses())
         by_port = NodeProcess(here.port, tmp_path / "elsewhere")
         for caller in (here, by_port):
             assert gossip(caller, "keys")[1].decode().splitlines() == [

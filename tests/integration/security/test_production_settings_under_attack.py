@@ -149,7 +149,7 @@ def run(directory: Path) -> None:
         for fault in FAULTS:
             # Retry, because on a busy machine the connection may close for another reason before
             # the node detects the tampering.
-            eventually(partial(spoil, meddler, fault, machines), within=60)
+            eventually(partial(spoil, meddler, fault, machines))
         eventually(lambda: ask(machines, encryption) == [["keys"] * 4] * 5)
         machines[0].run(lambda: Client(PORT).set("after the faults", 1))
         eventually(lambda: all(ask(machines, lambda client: client.data("after"))))
@@ -167,7 +167,7 @@ def spoil(meddler: Meddler, fault: Callable[[bytes], list[bytes]], machines: lis
     """Tamper with one frame, and wait until a node closes the connection for failed decryption."""
     before = sum(ask(machines, undecrypted))
     meddler.faults[:] = [fault]
-    return eventually(lambda: sum(ask(machines, undecrypted)) > before, within=15)
+    return eventually(lambda: sum(ask(machines, undecrypted)) > before)
 
 
 def start(stack: ExitStack, directory: Path) -> list[Machine]:
@@ -185,7 +185,7 @@ def start(stack: ExitStack, directory: Path) -> list[Machine]:
         node.warm, node.migrates = False, True
         stack.callback(node.kill)
         machine.run(node.start)
-    eventually(lambda: all(ask(machines, Client.is_ready)), within=120)
+    eventually(lambda: all(ask(machines, Client.is_ready)))
     eventually(lambda: ask(machines, encryption) == [["keys"] * 4] * 5)
     return machines
 

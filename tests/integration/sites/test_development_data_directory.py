@@ -107,7 +107,7 @@ def test_deployed_single_node_serves_development_data_but_rejects_peers(site, tm
     with site, ExitStack() as held:
         held.callback(peer.kill)
         peer.start()
-        eventually(lambda: listens(peer.port), within=60)
+        eventually(lambda: listens(peer.port))
         eventually(lambda: b"A cluster already exists" in peer.client.get("/gossip/health").body)
         assert (site.client.data(), peer.client.is_ready()) == ({"k": "laptop"}, False)
         assert site.tail().count("development_store") == 1
@@ -137,7 +137,7 @@ def test_development_server_creates_data_directory_per_port_and_warns_if_another
     site.store.rename(site.store.with_name("8000"))
     joins = {"GOSSIP_BOOTSTRAP_PEERS": site.url}
     with site.serve(line) as server:
-        eventually(site.client.is_ready, within=60)
+        eventually(site.client.is_ready)
         with NodeProcess(free_port(), tmp_path / "second", settings=joins) as second:
             second.client.set("second", 1)
             eventually(lambda: site.client.data() == {"second": 1})
@@ -177,7 +177,7 @@ def test_wsgi_runserver_on_other_port_reads_keys_written_in_shell(site, case):
     if case == "deployed":
         site.deploy()
     with site.serve("django runserver --noreload {port}") as server:
-        eventually(lambda: listens(site.port), within=60)
+        eventually(lambda: listens(site.port))
         assert site.client.get("/").body == b"laptop"
         named = re.search(f"other_data_dir.*data/5000.*data/{site.port}", server.text)
         assert bool(named) == (case == "an older store")

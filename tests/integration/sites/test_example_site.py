@@ -142,7 +142,7 @@ def test_site_serves_during_initial_sync_and_then_applies_synced_flags(
                 # new price below shows that the signal was sent.
                 assert "Lamp: 4900" in page(site)
                 assert site.client.get("/cluster/readyz").status == 503
-            eventually(lambda: "Lamp: 3900" in page(site), within=30)
+            eventually(lambda: "Lamp: 3900" in page(site))
             eventually(lambda: list(source.client.data("instances/").values()) == [1])
             stats = site.client.get("/cluster/gossip/stats").json["stats"]
             assert stats["maxStateBytes"] == 123_456

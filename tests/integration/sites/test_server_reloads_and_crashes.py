@@ -146,12 +146,12 @@ class Site:
 
     def recycle(self) -> None:
         former = self.workers()
-        eventually(lambda: [self.is_on("x")] and not former & self.workers(), within=90, pause=0.01)
+        eventually(lambda: [self.is_on("x")] and not former & self.workers(), pause=0.01)
 
     def reload(self) -> None:
         former = self.workers()
         os.kill(self.server.pid, signal.SIGHUP)
-        eventually(lambda: not former & self.workers(), within=60)
+        eventually(lambda: not former & self.workers())
 
     def edit(self) -> None:
         """Touch a source file until `runserver` reloads.
@@ -249,7 +249,7 @@ def connected(site: Site, *, orderly: bool) -> Iterator[None]:
 def replicate(flag: str, peer: NodeProcess, site: Site) -> None:
     """Set a flag on the peer, then wait until the site shows it and the peer lists the site."""
     peer.client.set(f"flags/{flag}", True)
-    eventually(lambda: site.is_on(flag), within=60)
+    eventually(lambda: site.is_on(flag))
     eventually(lambda: peer.client.statuses().get("site") == "active")
 
 
@@ -268,7 +268,7 @@ def test_site_responds_through_restarts_and_node_leaves_cluster_on_shutdown(
             with answering(site):
                 for event in events.split():
                     if not one_process:
-                        eventually(lambda: len(site.workers()) == 2, within=60)
+                        eventually(lambda: len(site.workers()) == 2)
                     # Under WSGI, the connections stay open, because they belong to `rungossip`,
                     # which keeps running.
                     ends = server in {"gunicorn", "uvicorn"} and event != "crash"
@@ -335,7 +335,7 @@ def test_node_stopped_while_connecting_to_bootstrap_peer_still_leaves_cluster(
     ):
         network.disturb_node(Trouble.DELAY, 0, 0.3)
         with started(site):
-            eventually(lambda: network.open_links, within=60, pause=0.01)
+            eventually(lambda: network.open_links, pause=0.01)
             site.server.stop(WITHIN)
             eventually(lambda: peer.client.statuses().get("site") == "inactive", within=10)
 

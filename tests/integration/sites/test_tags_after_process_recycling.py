@@ -80,14 +80,14 @@ def test_node_tags_survive_when_server_replaces_all_its_processes_at_once(
     with shell(instance, "shop.settings") as run:
         eventually(lambda: run("services.tag('role', 'shop')") is None)
         for _ in range(2):
-            former = eventually(lambda: len(found := workers(tmp_path)) == 2 and found, within=60)
+            former = eventually(lambda: len(found := workers(tmp_path)) == 2 and found)
             for pid in former:
                 (tmp_path / f"{pid}.end").touch()
-            eventually(lambda former=former: not former & workers(tmp_path), within=90)
-            eventually(lambda: run("connect() and services.tags()") == {"role": "shop"}, within=60)
+            eventually(lambda former=former: not former & workers(tmp_path))
+            eventually(lambda: run("connect() and services.tags()") == {"role": "shop"})
     # Wait until both server processes have the tags. A process that is stopped earlier mistakes the
     # shutdown for recycling, and waits for a replacement.
-    eventually(lambda: len(workers(tmp_path, "tagged")) == 2, within=60)
+    eventually(lambda: len(workers(tmp_path, "tagged")) == 2)
     began = time.monotonic()
     instance.stop(60)
     # Stay below 30 seconds, after which gunicorn would kill a waiting process and hide the delay.

@@ -469,7 +469,7 @@ class Runserver(Checkout):
                 file.touch()
             return seen
 
-        eventually(noticed, within=90, pause=3)
+        eventually(noticed, pause=3)
 
 
 def test_runserver_reload_leaves_cluster_cleanly_and_recovers_from_import_error(tmp_path):

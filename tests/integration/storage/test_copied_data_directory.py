@@ -84,7 +84,7 @@ GOSSIP = {{"GOSSIP_API_TOKENS": "a-token-of-this-test"}}
     headers = {"Authorization": "Bearer a-token-of-this-test", "Content-Type": "application/json"}
     command = [sys.executable, "-m", *server.split(), *port]
     with BackgroundProcess(command, env=loser.environment()) as process:
-        eventually(loser.client.is_ready, within=60)
+        eventually(loser.client.is_ready)
         with winner:
             assert loser.client.request(*write, **headers).status == 503
             for path in "/readyz", "/gossip/health":

@@ -99,7 +99,7 @@ def test_corrupt_value_is_not_served_and_is_repaired_from_peer(tmp_path: Path) -
         node.bring_up()
         assert node.client.read("k").status == 503
         sound.bring_up()
-        eventually(lambda: node.client.read("k").status == 200, within=30)
+        eventually(lambda: node.client.read("k").status == 200)
         assert [each.read("k").json["data"] for each in cluster.clients] == ["price-100"] * 2
 
 

@@ -114,7 +114,7 @@ def test_export_through_daphne_works_after_worker_loses_data_directory(tmp_path,
     web = NodeProcess(free_port(), tmp_path / "node", launch=Launch.DAPHNE)
     worker = Worker(web.port, tmp_path / "worker", settings={"GOSSIP_DATA_DIR": str(web.data_dir)})
     with started(worker):
-        eventually(lambda: "event=node " in worker.tail(), within=60)
+        eventually(lambda: "event=node " in worker.tail())
         with web:
             web.client.set("before", 1)
             lose(web.data_dir)
@@ -140,9 +140,9 @@ def test_process_other_than_active_worker_refuses_to_open_replaced_database_file
     other.command = lambda: [sys.executable, "-m", *arguments.format(port=worker.port).split()]
     try:
         worker.start()
-        eventually(lambda: "event=node " in worker.tail(), within=60)
+        eventually(lambda: "event=node " in worker.tail())
         other.start()
-        eventually(lambda: f"event={event}" in other.tail(), within=60)
+        eventually(lambda: f"event={event}" in other.tail())
         os.kill(other.pid, signal.SIGUSR1)
         eventually(lambda: "query found 0 rows" in other.tail())
 

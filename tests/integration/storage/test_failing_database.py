@@ -78,14 +78,14 @@ def test_node_rejects_writes_while_database_fails_and_then_recovers(
     with broken(node):
         # Retry, because a small commit may still fit on the full disk and clear the health warning
         # before the test reads it.
-        refused = eventually(refuses_and_reports, within=30)
+        refused = eventually(refuses_and_reports)
         assert node.client.read("before").status == 200
         other.client.set("from-peer", 2)
         eventually(lambda: node.client.read("from-peer").status == 200)
         for reader in pair.clients:
             assert reader.read(refused).status == 404
 
-    eventually(node.client.is_ready, within=15)
+    eventually(node.client.is_ready)
     # Health may report the blocked writes for a moment longer.
     eventually(lambda: node.client.health()["status"] == "healthy")
     node.client.set("after", 3)

@@ -109,7 +109,7 @@ def test_full_disk_is_reported_until_space_is_freed(
         assert 'detail="The disk is full. Free some space on ' in failing
 
         filler.unlink()
-        eventually(node.client.is_ready, within=30)
+        eventually(node.client.is_ready)
         eventually(lambda: len(events(node)) == 2)
         assert "event=journal_recovered" in events(node)[1]
         node.client.set("after", os.urandom(50_000).hex())

@@ -56,7 +56,7 @@ def test_node_reports_hanging_database_and_keeps_gossiping(
         # Write only on the peer. The node must notice the hang without any client write of its own.
         peer.client.set("from-peer", 1)
         eventually(lambda: node.client.read("from-peer").status == 200)
-        eventually(lambda: not node.client.is_ready(), within=15)
+        eventually(lambda: not node.client.is_ready())
         (reason,) = node.client.health()["reasons"]
         assert reason.startswith("journal: the store has not answered since 20")
         asked = monotonic()
@@ -64,7 +64,7 @@ def test_node_reports_hanging_database_and_keeps_gossiping(
         assert monotonic() - asked < 5, "sooner than a write without an answer"
         assert refused.status == 503
         assert refused.json["message"].startswith("The write was refused (journal): ")
-    eventually(node.client.is_ready, within=15)
+    eventually(node.client.is_ready)
     assert node.client.health()["status"] == "healthy"
     node.client.set("after", 3)
     peer.stop()
@@ -111,7 +111,7 @@ def test_web_process_reports_hanging_database_and_worker_stops_promptly(
             (reason,) = client.get("/readyz").json["reasons"]
             assert reason.startswith("journal: the store has not answered since 20")
             assert client.health()["reasons"] == [reason]
-        eventually(client.is_ready, within=15)
+        eventually(client.is_ready)
         assert client.read("under-way").json["data"] == 1
         with hanging(postgres_server):
             worker.stop(within=6)

@@ -78,7 +78,7 @@ def test_a_node_refuses_writes_while_its_database_server_is_down(
         assert node.client.read("before").status == 200
     finally:
         postgres_server.start()
-    eventually(node.client.is_ready, within=15)
+    eventually(node.client.is_ready)
     node.client.set("after", 3)
     node.kill()
     node.bring_up()

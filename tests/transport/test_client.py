@@ -18,6 +18,7 @@ from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT,
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.resolver import Resolver
 from tests.support.fake_hub import Link, Listening
+from tests.support.loop_clock import advance_clock
 from tests.support.ports import free_port
 from tests.support.waiting import until
 
@@ -281,16 +282,9 @@ async def test_dialer_does_not_connect_to_forbidden_address() -> None:
     assert asked == []
 
 
-async def test_missing_pongs_close_connection_unless_peer_is_sending_data(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    # Move the clock forward instead of shortening the timeouts. The peer runs in this process, so
-    # any pause of the process would silence the peer for longer than a short timeout allows.
-    loop, skipped = asyncio.get_running_loop(), 0.0
-    clock = loop.time
-    monkeypatch.setattr(loop, "time", lambda: clock() + skipped)
+async def test_missing_pongs_close_connection_unless_peer_is_sending_data() -> None:
     limit = PING_INTERVAL + PING_TIMEOUT
-    accepted: asyncio.Future[ServerConnection] = loop.create_future()
+    accepted: asyncio.Future[ServerConnection] = asyncio.Future()
 
     async def ignore_pings(connection: ServerConnection) -> None:
         connection.transport.pause_reading()
@@ -301,12 +295,12 @@ async def test_missing_pongs_close_connection_unless_peer_is_sending_data(
         connection = await accepted
         try:
             for _ in range(12):
-                skipped += limit / 4
+                advance_clock(limit / 4)
                 link.frames.clear()
                 await connection.send("more")
                 await until(lambda: link.frames or serving.done())
                 assert not serving.done()
-            skipped += limit
+            advance_clock(limit)
             await until(serving.done)
         finally:
             connection.transport.abort()

@@ -12,7 +12,6 @@ from tests.support.certificate import certified
 from tests.support.child_process import BackgroundProcess, checkout_environment
 from tests.support.ports import free_ports
 from tests.support.raw_sockets import (
-    DEADLINE,
     get,
     header_of_frame,
     listens,
@@ -21,7 +20,7 @@ from tests.support.raw_sockets import (
     read_to_end,
     upgraded,
 )
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 APPLICATION = """
 import asyncio, types

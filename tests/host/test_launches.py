@@ -17,8 +17,8 @@ import pytest
 from tests.support.certificate import certified
 from tests.support.child_process import ROOT, BackgroundProcess, checkout_environment, run_python
 from tests.support.ports import free_port
-from tests.support.raw_sockets import DEADLINE, link, opened, request
-from tests.support.waiting import eventually
+from tests.support.raw_sockets import link, opened, request
+from tests.support.waiting import DEADLINE, eventually
 
 APPLICATION = "gossipnode.asgi:application"
 JSON = {"Content-Type": "application/json"}

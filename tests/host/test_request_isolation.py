@@ -7,8 +7,8 @@ import pytest
 
 from tests.support.child_process import BackgroundProcess, checkout_environment
 from tests.support.ports import free_port
-from tests.support.raw_sockets import DEADLINE, HANDSHAKE, get, listens, opened, read_answer
-from tests.support.waiting import eventually
+from tests.support.raw_sockets import HANDSHAKE, get, listens, opened, read_answer
+from tests.support.waiting import PROMPTLY, eventually
 
 APPLICATION = """
 import asyncio, contextvars
@@ -80,7 +80,7 @@ def test_request_starts_with_context_variables_of_server(port, first, second, pi
 @pytest.mark.skipif(sys.platform != "linux", reason="needs a second loopback address")
 @pytest.mark.parametrize("visitor", [b"127.0.0.25", b"127.0.0.2"])
 def test_address_of_proxy_does_not_depend_on_visitor(port, visitor):
-    sock = socket.create_connection(("127.0.0.1", port), DEADLINE, ("127.0.0.2", 0))
+    sock = socket.create_connection(("127.0.0.1", port), PROMPTLY, ("127.0.0.2", 0))
     with sock, sock.makefile("rb") as reading:
         sock.sendall(get(b"/", b"X-Forwarded-For: " + visitor))
         assert read_answer(reading).headers["X-Proxy"] == "127.0.0.2"

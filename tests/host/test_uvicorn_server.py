@@ -25,7 +25,8 @@ from gossip.utils.asgi import Receive, Scope, Send
 from tests.support.certificate import certified
 from tests.support.node_process import sockets
 from tests.support.ports import free_port
-from tests.support.raw_sockets import DEADLINE, HANDSHAKE, get, header_of_frame
+from tests.support.raw_sockets import HANDSHAKE, get, header_of_frame
+from tests.support.waiting import PROMPTLY
 
 SHORT = 0.3
 
@@ -60,7 +61,7 @@ class Client:
         """Send a request and return the response, or b"" if the server closes first."""
         self.writer.write(sent)
         with suppress(ConnectionError, asyncio.IncompleteReadError):
-            return await asyncio.wait_for(self.reader.readuntil(until), DEADLINE)
+            return await asyncio.wait_for(self.reader.readuntil(until), PROMPTLY)
         return b""
 
     async def upgrade(self) -> bytes:
@@ -69,7 +70,7 @@ class Client:
     async def rest(self) -> bytes:
         """Read until the server closes the connection, and return the bytes."""
         with suppress(ConnectionError):
-            return await asyncio.wait_for(self.reader.read(), DEADLINE)
+            return await asyncio.wait_for(self.reader.read(), PROMPTLY)
         return b""
 
 
@@ -98,7 +99,7 @@ class Served:
 
 
 async def until(condition: Callable[[], Awaitable[bool]]) -> None:
-    async with asyncio.timeout(DEADLINE):
+    async with asyncio.timeout(PROMPTLY):
         while not await condition():
             await asyncio.sleep(0.01)
 
@@ -301,7 +302,7 @@ async def test_websocket_handshake_during_stop_logs_no_traceback(
     monkeypatch.setattr(uvicorn_protocols.WebSocketProtocol, "shutdown", shut_down)
     await served.start()
     client = await served.connect(HANDSHAKE)
-    await asyncio.wait_for(dialed.wait(), DEADLINE)
+    await asyncio.wait_for(dialed.wait(), PROMPTLY)
     await served.serving.aclose()
     assert b" 101 " not in await client.rest()
     assert not any(record.exc_info for record in caplog.records)
@@ -355,7 +356,7 @@ async def test_http_and_websockets_work_over_tls(
     assert await client.upgrade() == b"101"
     large = b"x" * 200_000
     client.writer.write(header_of_frame(len(large)) + large)
-    assert (await asyncio.wait_for(client.reader.readexactly(200_010), DEADLINE))[10:] == large
+    assert (await asyncio.wait_for(client.reader.readexactly(200_010), PROMPTLY))[10:] == large
 
 
 @pytest.mark.parametrize("first", ["cert", "key"])

@@ -38,8 +38,7 @@ def cluster(shared: Cluster) -> Cluster:
 
 @pytest.fixture(scope="module")
 def shared_mixed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mixed]:
-    # Use a short lease, so that tests don't wait long for a standby worker to take over.
-    settings = SETTINGS | {"GOSSIP_LEASE_TERM": "1000", "GOSSIP_DRAIN_TIME": "1000"}
+    settings = SETTINGS | {"GOSSIP_DRAIN_TIME": "1000"}
     mixed = Mixed(tmp_path_factory.mktemp("mixed"), settings)
     yield mixed
     mixed.kill()

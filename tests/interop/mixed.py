@@ -13,7 +13,7 @@ from tests.interop.double.javascript import UNDEFINED
 from tests.interop.double.settings import Settings, Timers
 from tests.support.node_client import Client
 from tests.support.node_process import NodeProcess, started
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 T = TypeVar("T")
 
@@ -46,7 +46,7 @@ def legacy(node_id: str, *, port: int = 0, bootstrap: Iterable[str] = ()) -> Dou
     return Double(Settings(node_id, port=port, bootstrap=tuple(bootstrap), timers=TIMERS))
 
 
-async def soon(condition: Callable[[], T], *, within: float = 20.0) -> T:
+async def soon(condition: Callable[[], T], *, within: float = DEADLINE) -> T:
     """Wait until a condition is met. The condition may block, for example on an HTTP request.
 
     This runs `eventually` in a thread, so that the fake nodes in the event loop keep running.

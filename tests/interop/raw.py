@@ -15,10 +15,7 @@ from websockets.asyncio.server import ServerConnection, serve
 from tests.interop.double.double import Double
 from tests.interop.double.settings import Settings, Timers
 from tests.support.closed_port import CLOSED
-from tests.support.waiting import until
-
-DEADLINE = 20.0
-"""The timeout for every wait, in seconds. It is generous so that tests pass on a busy machine."""
+from tests.support.waiting import DEADLINE, until
 
 NOWHERE = f"ws://127.0.0.1:{CLOSED}/ws"
 """An endpoint where nobody listens."""

@@ -7,8 +7,6 @@ from contextlib import ExitStack, contextmanager
 from gossip.host.process import raise_limit
 from tests.support.waiting import DEADLINE
 
-TIMEOUT = DEADLINE
-
 
 @contextmanager
 def watchers(port: int, queries: Sequence[str]) -> Iterator[list[socket.socket]]:
@@ -17,7 +15,7 @@ def watchers(port: int, queries: Sequence[str]) -> Iterator[list[socket.socket]]
     with ExitStack() as stack:
         streams = []
         for query in queries:
-            stream = stack.enter_context(socket.create_connection(("127.0.0.1", port), TIMEOUT))
+            stream = stack.enter_context(socket.create_connection(("127.0.0.1", port), DEADLINE))
             request = f"GET /gossip/events?{query} HTTP/1.1\r\nHost: localhost\r\n\r\n"
             stream.sendall(request.encode())
             streams.append(stream)

@@ -23,8 +23,8 @@ import yaml
 
 from tests.support.child_process import ROOT, Process, run_command, start_process, stop_process
 from tests.support.dns_server import name_server
-from tests.support.node_client import TIMEOUT, Answer
-from tests.support.waiting import eventually
+from tests.support.node_client import Answer
+from tests.support.waiting import PROMPTLY, eventually
 
 NAMESPACE = "shop"
 DOMAIN = f"{NAMESPACE}.svc.cluster.local"
@@ -116,7 +116,7 @@ class Pod:
 
     def request(self, method: str, path: str, body: bytes | None = None, **headers: str) -> Answer:
         """Send one request to the pod's address, which is also its default `Host`."""
-        connection = HTTPConnection(self.address, PORT, timeout=TIMEOUT)
+        connection = HTTPConnection(self.address, PORT, timeout=PROMPTLY)
         try:
             connection.request(method, path, body, {"Content-Type": "application/json"} | headers)
             response = connection.getresponse()

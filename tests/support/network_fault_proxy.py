@@ -19,6 +19,7 @@ from enum import Enum
 from typing import Any, Protocol, Self, TypeVar
 
 from tests.support.node_process import sockets
+from tests.support.waiting import DEADLINE
 
 CHUNK = 16_384
 """Bytes per read. A stalled connection buffers about this much, and then blocks the sender."""
@@ -277,7 +278,7 @@ class Network:
 
     def _run(self, work: Coroutine[Any, Any, T]) -> T:
         done: Future[T] = asyncio.run_coroutine_threadsafe(work, self._loop)
-        return done.result(10)
+        return done.result(DEADLINE)
 
 
 class Disturbance:

@@ -15,9 +15,7 @@ from websockets.sync.client import ClientConnection, connect
 
 from gossip.core.members.record import NATIVE, PeerRecord
 from tests.support.frames import key_of, row, wire
-
-TIMEOUT = 15.0
-"""How many seconds to wait for a response. This is longer than the node's own timeouts."""
+from tests.support.waiting import DEADLINE
 
 _message_ids = itertools.count(1)
 _encode = msgspec.json.Encoder().encode
@@ -48,7 +46,7 @@ class Client:
     Each request uses a new connection, so the client keeps working after the node restarts.
     """
 
-    def __init__(self, port: int, *, timeout: float = TIMEOUT) -> None:
+    def __init__(self, port: int, *, timeout: float = DEADLINE) -> None:
         self.port = port
         self._timeout = timeout
 
@@ -159,9 +157,9 @@ def dialed(port: int, node_id: str = "test-peer", *, reads: bool = True) -> Iter
         compression=None,
         proxy=None,
         max_size=None,
-        open_timeout=TIMEOUT,
+        open_timeout=DEADLINE,
         max_queue=queue,
-        close_timeout=TIMEOUT if reads else 0.01,
+        close_timeout=DEADLINE if reads else 0.01,
     ) as connection:
         yield Peer(connection, node_id)
 
@@ -195,12 +193,12 @@ class Peer:
 
     def receive(self) -> Any:
         """The next message from the node. Raises `TimeoutError`, or `ConnectionClosed`."""
-        return msgspec.json.decode(self._connection.recv(timeout=TIMEOUT))
+        return msgspec.json.decode(self._connection.recv(timeout=DEADLINE))
 
     def close_code(self) -> int:
         """Read until the node closes the connection; return the close code."""
         try:
             while True:
-                self._connection.recv(timeout=TIMEOUT)
+                self._connection.recv(timeout=DEADLINE)
         except ConnectionClosed as closed:
             return closed.rcvd.code if closed.rcvd is not None else 1006

@@ -19,7 +19,6 @@ from tests.support.waiting import eventually
 ROLE: Final = "gossip"
 PASSWORD: Final = "p@ss/word"
 """A password with characters that must be percent-encoded in a URL."""
-_STARTING = 30.0
 
 
 class Postgres:
@@ -71,7 +70,7 @@ class Postgres:
             *("-c", "recovery_init_sync_method=syncfs"),
         ]
         self._process = start_process(command, cwd=self._directory, log=self.log)
-        eventually(self._answers, within=_STARTING)
+        eventually(self._answers)
 
     def crash(self) -> None:
         """End all processes at once, without a shutdown, if the server runs."""

@@ -14,7 +14,7 @@ from typing import Any
 from tests.support import system
 from tests.support.child_process import ROOT, BackgroundProcess
 from tests.support.ports import free_port
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 RULES = ROOT / "docs" / "monitoring" / "alerts.yml"
 
@@ -35,7 +35,7 @@ class Prometheus:
 
     def _get(self, path: str) -> Any:
         try:
-            with urllib.request.urlopen(f"{self._url}/{path}", timeout=5) as answer:
+            with urllib.request.urlopen(f"{self._url}/{path}", timeout=DEADLINE) as answer:
                 return json.load(answer)["data"]
         except urllib.error.HTTPError as error:
             # Prometheus responds with 503 while it starts. Close the error, because it keeps the

@@ -9,9 +9,7 @@ from typing import Any, BinaryIO
 from websockets.sync.client import ClientConnection, connect
 
 from tests.support.node_client import Answer
-
-DEADLINE = 20.0
-"""The timeout for waits, in seconds. It is generous so that tests pass on a busy machine."""
+from tests.support.waiting import DEADLINE, PROMPTLY
 
 HANDSHAKE = (
     b"GET /ws HTTP/1.1\r\nHost: test\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
@@ -22,13 +20,17 @@ HANDSHAKE = (
 def link(port: int, path: str = "/ws", **options: Any) -> ClientConnection:
     """Open a WebSocket to a server on this machine."""
     options = {"compression": None, "proxy": None, "max_size": None, "close_timeout": 1, **options}
+    options.setdefault("open_timeout", DEADLINE)
     connection: ClientConnection = connect(f"ws://127.0.0.1:{port}{path}", **options)
     return connection
 
 
 def opened(port: int, first: bytes = b"") -> socket.socket:
-    """Open a raw socket and send these bytes."""
-    sock = socket.create_connection(("127.0.0.1", port), timeout=DEADLINE)
+    """Open a raw socket and send these bytes.
+
+    A read times out before the server would give up on a stalled request and close the connection.
+    """
+    sock = socket.create_connection(("127.0.0.1", port), timeout=PROMPTLY)
     sock.sendall(first)
     return sock
 

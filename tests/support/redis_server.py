@@ -21,7 +21,7 @@ from gossip.host.redis.server import _program
 from tests.support.child_process import Process, start_process, stop_process
 from tests.support.node_process import cpu_seconds, resident, suspend
 from tests.support.ports import free_port
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 # Choose the program once, because some tests change `PATH`.
 PROGRAM = _program()
@@ -85,7 +85,7 @@ class Server(ABC):
 
     def call(self, *command: str | bytes | int, **options: Any) -> Any:
         """Send a command; return the answer."""
-        with Redis(port=self.port, password=self.password, socket_timeout=10) as client:
+        with Redis(port=self.port, password=self.password, socket_timeout=DEADLINE) as client:
             return client.execute_command(*command, **options)
 
     @abstractmethod

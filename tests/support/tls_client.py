@@ -12,7 +12,7 @@ from websockets.asyncio.client import ClientConnection, connect
 
 from gossip.testing.loop import BackgroundLoop
 from tests.support.nginx import NAME, Nginx
-from tests.support.node_client import TIMEOUT, Answer, Client, Peer
+from tests.support.node_client import Answer, Client, Peer
 from tests.support.waiting import DEADLINE
 
 
@@ -79,5 +79,5 @@ class _FromThreads:
     def send(self, message: str | bytes) -> None:
         self._loop.run(self._connection.send(message))
 
-    def recv(self, timeout: float = TIMEOUT) -> Any:
+    def recv(self, timeout: float = DEADLINE) -> Any:
         return self._loop.run(asyncio.wait_for(self._connection.recv(), timeout))

@@ -15,6 +15,12 @@ DEADLINE = 120.0
 
 A wait ends as soon as it succeeds, so a generous deadline doesn't slow down a passing test.
 """
+PROMPTLY = 20.0
+"""Seconds to wait for something that a 30-second timeout would otherwise bring about.
+
+With `DEADLINE`, such a test would pass even if only the timeout worked. If the timeout is a
+setting, prefer to make it longer than `DEADLINE`.
+"""
 _SHORTEST, _LONGEST = 0.02, 0.1
 
 

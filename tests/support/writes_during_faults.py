@@ -9,7 +9,7 @@ from itertools import count
 from tests.support.acknowledged_writes import Ledger
 from tests.support.multi_process_node import Mixed, Worker
 from tests.support.node_client import Client
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 _numbers = count(1)
 
@@ -74,7 +74,7 @@ def written_to(mixed: Mixed, choose: Callable[[int], Client] | None = None) -> I
 
 
 def journal(mixed: Mixed) -> sqlite3.Connection:
-    return sqlite3.connect(mixed.scaled.data_dir / "gossip.sqlite3", timeout=20)
+    return sqlite3.connect(mixed.scaled.data_dir / "gossip.sqlite3", timeout=DEADLINE)
 
 
 @contextmanager

@@ -19,10 +19,9 @@ from gossip.conf.cluster_key import new_key, read_key, write_key
 from tests.integration.security.test_cluster_key_admission import NOT_ADMITTED, SETTINGS, give
 from tests.support.frames import exchange
 from tests.support.marks import mostly_full
-from tests.support.node_client import TIMEOUT
 from tests.support.node_process import SERVERS, Launch, NodeProcess
 from tests.support.ports import free_port
-from tests.support.waiting import eventually
+from tests.support.waiting import PROMPTLY, eventually
 
 KEY, OTHER_KEY = (write_key(new_key()) for _ in range(2))
 SOON = SETTINGS | {"GOSSIP_FOUND_AFTER": "1000"}
@@ -114,7 +113,7 @@ def rest(connection: Connection) -> tuple[list[str], int | None]:
     kinds = []
     try:
         while True:
-            kinds.append(kind(connection.recv(timeout=TIMEOUT)))
+            kinds.append(kind(connection.recv(timeout=PROMPTLY)))
     except ConnectionClosed as closed:
         return kinds, closed.rcvd and closed.rcvd.code
 
@@ -150,7 +149,7 @@ def test_reflected_authentication_proof_is_rejected(start: Callable[..., NodePro
     ends = []
 
     def reflect(dialer: Connection) -> None:
-        hello = msgspec.json.decode(dialer.recv(timeout=TIMEOUT))["data"]
+        hello = msgspec.json.decode(dialer.recv(timeout=PROMPTLY))["data"]
         asked = {
             "id": "mirror",
             "nodeKey": hello["nodeKey"],
@@ -159,7 +158,7 @@ def test_reflected_authentication_proof_is_rejected(start: Callable[..., NodePro
             "keys": [key.name] if (key := read_key(KEY)) else [],
         }
         dialer.send(msgspec.json.encode(exchange("", "challenge", **asked)).decode())
-        proof = dialer.recv(timeout=TIMEOUT)
+        proof = dialer.recv(timeout=PROMPTLY)
         assert kind(proof) == "proof"
         dialer.send(proof)
         ends.append(rest(dialer))

@@ -31,9 +31,9 @@ from tests.support.network_namespace import (
     in_own_network,
     skip_without_own_network,
 )
-from tests.support.node_client import TIMEOUT, Client, frame
+from tests.support.node_client import Client, frame
 from tests.support.node_process import NodeProcess
-from tests.support.waiting import eventually
+from tests.support.waiting import PROMPTLY, eventually
 
 pytestmark = pytest.mark.full
 
@@ -234,7 +234,7 @@ def knock(address: str) -> None:
         ("PUT", "/gossip/data/k", 403),
         ("GET", "/healthz", 200),
     ):
-        with closing(HTTPConnection(address, PORT, timeout=TIMEOUT)) as connection:
+        with closing(HTTPConnection(address, PORT, timeout=PROMPTLY)) as connection:
             connection.request(method, path)
             assert connection.getresponse().status == status, path
     with connect(url(address), compression=None, proxy=None) as stranger:

@@ -23,7 +23,7 @@ from tests.support.child_process import run_python
 from tests.support.example_site import Instance, Server
 from tests.support.manual import text_of
 from tests.support.network_fault_proxy import Network, Trouble
-from tests.support.node_client import dialed
+from tests.support.node_client import Client, dialed
 from tests.support.node_process import NodeProcess, has_ended, started
 from tests.support.ports import free_port
 from tests.support.raw_sockets import get, opened, read_to_end
@@ -137,7 +137,8 @@ class Site:
     def is_on(self, flag: str) -> bool | None:
         """Return the flag's value as a visitor sees it, or None if the site doesn't respond."""
         with suppress(OSError):
-            answer = self.server.client.get(f"/on/{flag}")
+            # Give up on a request in time to send another one before `WITHIN` has passed.
+            answer = Client(self.server.port, timeout=15).get(f"/on/{flag}")
             if answer.status == 200:
                 return answer.json
             # `runserver` fails the requests that arrive while it exits.

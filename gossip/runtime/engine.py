@@ -15,7 +15,7 @@ After a takeover, the engine doesn't send `leave`, because the node continues in
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable, Iterator
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from gossip.core.config import Config
 from gossip.core.events import Copies, Restored, Started
@@ -23,7 +23,7 @@ from gossip.core.health import Problem
 from gossip.runtime import registry
 from gossip.runtime.change_counters import ChangeCounters
 from gossip.runtime.config_reload import RulesFiles, reload_rules
-from gossip.runtime.driver import Core, Driver, JournalFactory
+from gossip.runtime.driver import Driver, JournalFactory
 from gossip.runtime.history import Record
 from gossip.runtime.in_process import InProcessNode
 from gossip.runtime.instruments import Vitals
@@ -33,6 +33,9 @@ from gossip.runtime.shared_tags import SharedTags
 from gossip.runtime.tasks import Tasks, cancel, in_thread
 from gossip.runtime.timers import instant
 from gossip.utils.log import get_logger
+
+if TYPE_CHECKING:
+    from gossip.core.node import Node
 
 _log = get_logger()
 
@@ -54,7 +57,7 @@ class EngineComponents:
     """The parts of an engine. `gossip.host.builder` creates them."""
 
     config: Config
-    node: Core
+    node: "Node"
     load: Callable[[], Iterator[Restored | Loaded]]
     """A generator function that loads the stored data.
 

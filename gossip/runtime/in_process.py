@@ -7,7 +7,7 @@ can safely read them too.
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from time import process_time
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 import msgspec
 
@@ -20,7 +20,7 @@ from gossip.core.replica.replica import unsure_text
 from gossip.core.replica.steps import BULK_BYTES, STEP_BYTES, in_steps
 from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.core.user_messages import Outgoing
-from gossip.runtime.driver import Core, Driver
+from gossip.runtime.driver import Driver
 from gossip.runtime.history import Record
 from gossip.runtime.instruments import Vitals, resident_memory
 from gossip.runtime.interfaces import STEP
@@ -30,6 +30,9 @@ from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
 from gossip.runtime.write_queue import Written
+
+if TYPE_CHECKING:
+    from gossip.core.node import Node
 
 STEPS_AT_ONCE = 4
 """The most chunks that all `entries` iterators together yield in one event loop iteration.
@@ -72,7 +75,7 @@ class InProcessNode:
     stale_for = 0.0
 
     def __init__(
-        self, node: Core, driver: Driver, owner: EngineStatus, offline_dir: str = ""
+        self, node: "Node", driver: Driver, owner: EngineStatus, offline_dir: str = ""
     ) -> None:
         self._node = node
         self._driver = driver

@@ -17,11 +17,14 @@ don't hold up the other queues.
 import asyncio
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final
 
 from gossip.core.errors import GossipError
 from gossip.core.events import SendRequested
 from gossip.core.user_messages import Outgoing
+
+if TYPE_CHECKING:
+    from gossip.core.node import Node
 
 BATCH_BYTES: Final = 65_536
 """Once this many bytes of messages are queued for the node, further senders must wait.
@@ -76,15 +79,6 @@ class SendRefused(GossipError):
         self.reason = reason
 
 
-class RouteStatus(Protocol):
-    """The part of `gossip.core.node.Node` that reports reachability and congestion."""
-
-    def unreachable(self, to: str) -> str | None: ...
-    @property
-    def congested(self) -> bool: ...
-    def must_wait(self, to: str) -> bool: ...
-
-
 class _Queue:
     """The senders that wait for the same destinations."""
 
@@ -99,7 +93,7 @@ class MessageQueue:
     It calls `announce` when messages become available. The driver then fetches them with `take`.
     """
 
-    def __init__(self, node: RouteStatus, announce: Callable[[], None]) -> None:
+    def __init__(self, node: "Node", announce: Callable[[], None]) -> None:
         self._node = node
         self._announce = announce
         self._accepted: list[Outgoing] = []

@@ -116,7 +116,7 @@ class MemoryEngine:
 
     async def list_members(self, members: Mapping[str, MemberView]) -> None:
         """Replace the fake members with these, keyed by node ID, and notify watchers."""
-        before, self.node.listed = self.node.listed, members
+        before, self.node.fakes = self.node.fakes, members
         self._notify_members(before)
 
     async def deliver(self, *items: DeliveredMessage | DeliveryGap) -> None:
@@ -129,13 +129,18 @@ class MemoryEngine:
 
     async def restore(self, state: SavedState) -> None:
         """Restore the entries, members and tags in `state`, and notify watchers of the changes."""
-        # Let pending writes finish before replacing the core, because only the core that accepted a
-        # write can acknowledge it. That takes one or two iterations of the event loop.
+        # Let pending writes finish before resetting the core, because it can't acknowledge them
+        # afterwards. That takes one or two iterations of the event loop.
         while len(self._driver.write_queue):  # noqa: ASYNC110
             await asyncio.sleep(0)
         before = self.node.state
-        # The timers that the new core sets replace those of the old one.
-        self._driver.start(self.node.reset(state, instant()))
+        # The core is briefly empty during the reset. Keep `sequence` odd for that time, so that a
+        # reader in another thread doesn't conclude that a key is missing.
+        self._driver.sequence += 1
+        started = self.node.reset(state, instant())
+        self._driver.sequence += 1
+        # The timers that the core now sets replace those from before the reset.
+        self._driver.start(started)
         for request in state.lasting_tags(instant()):
             await self._driver.tag(request)
         if self._driver.feed.watched:
@@ -155,7 +160,7 @@ class MemoryEngine:
 
     def _notify_members(self, before: Mapping[str, MemberView]) -> None:
         if self._driver.feed.watched:
-            for notice in diff_members(before, self.node.listed):
+            for notice in diff_members(before, self.node.fakes):
                 self._driver.feed.member(notice)
 
 
@@ -166,7 +171,7 @@ class _TestNode(InProcessNode):
 
     async def forget(self, node_id: str) -> None:
         await super().forget(node_id)
-        listed = self._engine.node.listed
+        listed = self._engine.node.fakes
         if node_id in listed and not listed[node_id].linked:
             others = {key: listed[key] for key in listed if key != node_id}
             await self._engine.list_members(others)
@@ -174,7 +179,7 @@ class _TestNode(InProcessNode):
     async def send(self, messages: list[Outgoing]) -> None:
         await super().send(messages)
         engine = self._engine
-        await engine.deliver(*engine.recorder.replies(messages, engine.node.listed))
+        await engine.deliver(*engine.recorder.replies(messages, engine.node.fakes))
 
 
 async def _refuse_dial(dial: Dial, hub: Hub) -> None:  # noqa: ARG001

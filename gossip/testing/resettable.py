@@ -1,4 +1,4 @@
-"""Wraps the node's real state machine (the core), so that tests can restore an earlier state."""
+"""Extends the node's real state machine (the core), so that tests can restore an earlier state."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
@@ -10,7 +10,6 @@ import msgspec
 from gossip.core.config import Config
 from gossip.core.effects import Effect
 from gossip.core.events import Event, Instant, Restored, Started, TagRequested
-from gossip.core.health import Problem
 from gossip.core.members.member import Status
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
@@ -47,16 +46,15 @@ class SavedState(NamedTuple):
                 yield TagRequested(request.name, request.value, request.lifetime - passed)
 
 
-class ResettableNode:
-    """Wraps the node's state machine (the core), and resets it by creating a new one.
+class ResettableNode(Node):
+    """The node's state machine (the core), with fake members and a way to start afresh.
 
-    Writing the old values back would not be enough, because they would get new versions. Implements
-    `gossip.runtime.driver.Core`.
+    Writing the old values back would not be enough, because they would get new versions.
     """
 
     def __init__(self) -> None:
-        self._core = _core()
-        self.listed: Mapping[str, MemberView] = {}
+        super().__init__(_CONFIG, SystemRandom())
+        self.fakes: Mapping[str, MemberView] = {}
         """The fake members, by node ID. Replace this mapping instead of modifying it, because a
         `SavedState` may refer to it.
         """
@@ -64,83 +62,38 @@ class ResettableNode:
 
     @property
     def state(self) -> SavedState:
-        entries = {entry.key: entry for entry in self._core.entries()}
-        return SavedState(entries, self.listed, self._tags)
+        entries = {entry.key: entry for entry in self.entries()}
+        return SavedState(entries, self.fakes, self._tags)
 
     def reset(self, state: SavedState, now: Instant) -> Started:
-        """Create a new state machine for `state`, and return the event that starts it.
+        """Rebuild the state machine from `state`, and return the event that starts it.
 
         Entries and fake members are restored here. The caller must set the tags again.
         """
-        self._core, self.listed, self._tags = _core(), state.members, {}
-        self._core.handle(Restored(tuple(state.entries.values())), now)
+        super().__init__(_CONFIG, SystemRandom())
+        self.fakes, self._tags = state.members, {}
+        self.handle(Restored(tuple(state.entries.values())), now)
         return Started(incarnation=now.wall)
 
     def handle(self, event: Event, now: Instant) -> list[Effect]:
         if isinstance(event, TagRequested):
             self._tags = {**self._tags, event.name: (event, now)}
-        return self._core.handle(event, now)
-
-    def get(self, key: str) -> Entry | None:
-        return self._core.get(key)
-
-    def entries(self, prefix: str = "", after: str = "", *, live: bool = False) -> Iterator[Entry]:
-        return self._core.entries(prefix, after, live=live)
+        return super().handle(event, now)
 
     def members(self) -> list[MemberView]:
-        everybody = (*self._core.members(), *self.listed.values())
+        everybody = (*super().members(), *self.fakes.values())
         return sorted(everybody, key=lambda view: view.record.node_id)
 
     def find_members(self, wanted: MemberFilter) -> list[MemberView]:
         return wanted.select(self.members())
 
-    def absent(self) -> list[MemberView]:
-        return self._core.absent()
-
     def overview(self, now: Instant) -> Overview:
-        return with_member_counts(self._core.overview(now), self.members())
-
-    def unsure(self, key: str | None = None) -> str | None:
-        return self._core.unsure(key)
-
-    def check_tag(self, name: str, value: str | None) -> None:
-        self._core.check_tag(name, value)
+        return with_member_counts(super().overview(now), self.members())
 
     def unreachable(self, to: str) -> str | None:
-        if to not in self.listed:
-            return self._core.unreachable(to)
-        return None if self.listed[to].status in {Status.ACTIVE, Status.SUSPECTED} else "gone"
-
-    @property
-    def congested(self) -> bool:
-        return False
-
-    def must_wait(self, to: str) -> bool:  # noqa: ARG002  # as `RouteStatus` names it
-        return False
-
-    @property
-    def catching_up(self) -> bool:
-        return self._core.catching_up
-
-    @property
-    def caught_up(self) -> bool:
-        return self._core.caught_up
-
-    @property
-    def stale(self) -> str | None:
-        return self._core.stale
-
-    @property
-    def partial(self) -> bool:
-        return self._core.partial
-
-    @property
-    def starting(self) -> bool:
-        return self._core.starting
-
-    @property
-    def unready(self) -> Problem | None:
-        return self._core.unready
+        if to not in self.fakes:
+            return super().unreachable(to)
+        return None if self.fakes[to].status in {Status.ACTIVE, Status.SUSPECTED} else "gone"
 
 
 def with_member_counts(seen: Overview, members: Iterable[MemberView]) -> Overview:
@@ -153,7 +106,3 @@ def with_member_counts(seen: Overview, members: Iterable[MemberView]) -> Overvie
         listed=of.total() - of["lost"],
         lost=of["lost"],
     )
-
-
-def _core() -> Node:
-    return Node(_CONFIG, SystemRandom())

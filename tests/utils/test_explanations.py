@@ -1,0 +1,8 @@
+"""The dashboard and the admin can explain every problem that the health check reports."""
+
+from gossip.core.health import Problem
+from gossip.utils.explanations import OTHER, REASONS
+
+
+def test_every_problem_has_exactly_one_explanation():
+    assert sorted(each.name for each in REASONS if each is not OTHER) == sorted(Problem)

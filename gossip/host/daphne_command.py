@@ -9,12 +9,14 @@ Daphne and Twisted are imported inside functions, because other servers import t
 
 import asyncio
 import os
+import traceback
 from collections.abc import Callable, Coroutine, MutableMapping, Sequence
 from typing import Any, Final
 
 from gossip.core.errors import ConfigurationError
 from gossip.host.launch import Launch, launch
 from gossip.host.servers import server_internals
+from gossip.utils.circumstances import is_tested
 
 SHUTDOWN_GRACE: Final = 0.2
 """Seconds between stopping the node and stopping Daphne, so that last responses can be sent."""
@@ -32,6 +34,17 @@ def prepare() -> None:
         launch().settle(os.environ)
     except ConfigurationError as error:
         raise SystemExit(f"gossipnode: {error}") from None
+
+
+def refuse_unrecognized() -> None:
+    """Exit if Daphne is importing the application. Call this if `launch` recognizes no command.
+
+    If Daphne moved its command out of `daphne.cli`, it would otherwise serve without our limits.
+    """
+    modules = (frame.f_globals.get("__package__") or "" for frame, _ in traceback.walk_stack(None))
+    if any(name.partition(".")[0] == "daphne" for name in modules) and not is_tested():
+        error = server_internals.unsupported("daphne", "the command in daphne.cli")
+        raise SystemExit(f"gossipnode: {error}")
 
 
 def install() -> None:

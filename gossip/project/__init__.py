@@ -27,6 +27,8 @@ def setup() -> None:
     """Set up Django and logging in a server process."""
     if launch().command == "daphne":
         daphne_command.prepare()
+    elif launch().command == "other":
+        daphne_command.refuse_unrecognized()
     django.setup(set_prefix=False)
     logs.configure(settings.GOSSIP.log_level)
     if launch().command == "daphne":

@@ -14,6 +14,7 @@ from types import FrameType
 from typing import Final
 
 from django.apps import apps
+from django.core.exceptions import ImproperlyConfigured
 from django.core.management import BaseCommand, ManagementUtility
 
 NEEDS_THREADS: Final = (
@@ -75,12 +76,28 @@ def is_tested() -> bool:
     Test runners for Django call `setup_test_environment`, which sets `_TestState.saved_data` to
     detect a second call. This checks for that attribute. The settings that the function changes
     aren't reliable, because runners change them again and sites may set the same values.
+
+    Raises:
+        ImproperlyConfigured: Tests may be running, but Django no longer sets that attribute.
     """
     django = sys.modules.get("django.test.utils")
     if _IS_RUNNER or hasattr(getattr(django, "_TestState", None), "saved_data"):
         return True
     live_server = getattr(sys.modules.get("daphne.testing"), "DaphneProcess", None)
-    return live_server is not None and isinstance(multiprocessing.current_process(), live_server)
+    if live_server is not None and isinstance(multiprocessing.current_process(), live_server):
+        return True
+    # Every test run has the documented `mail.outbox`, but so does a site that uses the in-memory
+    # email backend. Only the private attribute tells them apart, so refuse to guess without it.
+    setup = getattr(django, "setup_test_environment", None)
+    if setup and hasattr(sys.modules.get("django.core.mail"), "outbox"):
+        names = inspect.unwrap(setup).__code__.co_names
+        if "_TestState" not in names or "saved_data" not in names:
+            raise ImproperlyConfigured(
+                "gossipnode can't detect a custom test runner with this version of Django, so tests"
+                " could change the real node's data. Upgrade gossipnode, or run the tests with"
+                " `manage.py test` or pytest-django."
+            )
+    return False
 
 
 def can_have_threads() -> bool:

@@ -10,6 +10,7 @@ separate pool for each loop.
 """
 
 import os
+import re
 import socket
 import time
 import weakref
@@ -33,6 +34,8 @@ SLEEP_SLICE: Final = 0.1
 for a `threading.Event` would avoid the checks, but Ctrl-C can't interrupt that on Windows."""
 _SENDING: Final = ".send_request_headers.started"
 """The end of the name of the trace event that precedes the first byte of a request."""
+_CONNECTING: Final = re.compile(r"\.(connect_tcp|start_tls|setup_socks5_connection)\.")
+"""Matches the names of the trace events that occur while a connection is being opened."""
 
 
 class _Closable:
@@ -198,14 +201,9 @@ class AsyncConnections(_Closable):
         extensions = {PROXY: self._nodes[node]["proxy"]}
         built = pool.clients[node].build_request(**request, extensions=extensions)
         async with self.interruptible() as scope:
-
-            def before_sending() -> None:
-                self.check_open()
-                # From now on the node may receive the request. If the client is closed, let the
-                # request fail with its connection, so that a write raises `AnswerLost`.
-                pool.scopes.discard(scope)
-
-            _trace_async_request(built, before_sending)
+            # Don't interrupt a request that the node may have received. If the client is closed,
+            # let the request fail with its connection, so that a write raises `AnswerLost`.
+            _trace_async_request(built, self.check_open, lambda: pool.scopes.discard(scope))
             return await pool.clients[node].send(built, stream=stream)
 
     async def semaphore(self) -> "asyncio.Semaphore":
@@ -279,8 +277,13 @@ def _close_soon(pools: "dict[asyncio.AbstractEventLoop, _Pool]", pid: int) -> No
                 loop.call_soon_threadsafe(pool.close)
 
 
-def _trace_async_request(request: httpx.Request, before_sending: Callable[[], None]) -> None:
+def _trace_async_request(
+    request: httpx.Request, before_sending: Callable[[], None], maybe_sent: Callable[[], None]
+) -> None:
     """Call `before_sending` once the request has a connection, before its first byte is sent.
+
+    Call `maybe_sent` for every event that isn't known to be part of connecting. If httpcore renames
+    its events, the request then counts as sent too early, rather than never.
 
     Also close the connection if its TLS handshake is cancelled, which httpx doesn't do.
     """
@@ -295,5 +298,7 @@ def _trace_async_request(request: httpx.Request, before_sending: Callable[[], No
             opened.append(info["return_value"])
         elif event.endswith(".start_tls.failed") and opened:
             await opened.pop().aclose()
+        if not (request.extensions.get(AWAITS_TUNNEL) or _CONNECTING.search(event)):
+            maybe_sent()
 
     request.extensions["trace"] = trace

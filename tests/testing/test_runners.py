@@ -293,11 +293,33 @@ value("constance/ROWS")
 def test_django_private_test_state_attribute_still_exists() -> None:
     """We detect test runs by this private attribute of Django.
 
-    Without it, tests under a runner other than Django's own would write to the real node.
+    Without it, tests under a runner other than Django's own can't use the node.
     """
     from django.test import utils
 
     assert hasattr(utils._TestState, "saved_data")
+
+
+@pytest.mark.parametrize("name", ["_TestState", "saved_data"])
+def test_custom_runner_cannot_write_if_django_renames_test_state(project: Project, name) -> None:
+    with project.shell() as shell:
+        refusal, stored = shell(f"""
+import inspect
+from django.core.exceptions import ImproperlyConfigured
+from django.test import utils
+del utils._TestState
+exec(inspect.getsource(utils).replace({name!r}, "renamed"), vars(utils))
+utils.setup_test_environment()
+refusal = ""
+try:
+    services.set("constance/ROWS", 1)
+except ImproperlyConfigured as error:
+    refusal = str(error)
+utils.teardown_test_environment()
+[refusal, value("constance/ROWS")]
+""")
+    assert stored == 99
+    assert "manage.py test" in refusal
 
 
 REPEATED = """

@@ -70,13 +70,13 @@ def check(internals: Mapping[str, Needs]) -> None:
         try:
             found = resolve_name(place)
         except (ImportError, AttributeError) as error:
-            raise _unsupported(place, f"{place} ({error})") from error
+            raise unsupported(place, f"{place} ({error})") from error
         missing = [name for name in needs.has.split() if not hasattr(found, name)]
         if needs.uses and not missing:
             missing = sorted(set(needs.uses.split()).difference(_names_in_methods(found)))
         missing += [arg for arg in needs.accepts.split() if arg not in signature(found).parameters]
         if missing:
-            raise _unsupported(place, f"{', '.join(missing)} in {place}")
+            raise unsupported(place, f"{', '.join(missing)} in {place}")
 
 
 def _names_in_methods(cls: type) -> Iterator[str]:
@@ -86,7 +86,8 @@ def _names_in_methods(cls: type) -> Iterator[str]:
                 yield from code.co_names
 
 
-def _unsupported(place: str, missing: str) -> ConfigurationError:
+def unsupported(place: str, missing: str) -> ConfigurationError:
+    """Return the error for a package that lacks `missing`. `place` begins with its name."""
     package = place.replace(":", ".").partition(".")[0]
     return ConfigurationError(
         f"gossipnode doesn't support {package} {version(package)}. That version lacks {missing},"

@@ -35,7 +35,7 @@ from django.apps import apps
 from django.conf import settings
 from django.core.checks import CheckMessage, Error, Info, Tags, register
 from django.core.checks import Warning as CheckWarning
-from django.db import connections, router
+from django.db import router
 from django.urls import Resolver404, URLResolver, get_resolver, resolve
 from django.utils.module_loading import import_string
 
@@ -266,7 +266,7 @@ def supported_database(**_: Any) -> list[CheckMessage]:
 
 def durable_sqlite(**_: Any) -> list[CheckMessage]:
     """Return W002 if the SQLite options of the node's database could lose or reject writes."""
-    database = connections.settings[settings.GOSSIP.database_alias]
+    database = settings.DATABASES[settings.GOSSIP.database_alias]
     if not database["ENGINE"].endswith("sqlite3"):
         return []
     options = database.get("OPTIONS", {})
@@ -294,7 +294,7 @@ def sound_sqlite(
     Don't warn if the database has a `factory` option. We assume that the factory is
     `gossip.stores.sqlite.Connection`, which works around the bug.
     """
-    database = connections.settings[settings.GOSSIP.database_alias]
+    database = settings.DATABASES[settings.GOSSIP.database_alias]
     sound = version >= _SOUND[-1] or any(
         version[:2] == first[:2] and version >= first for first in _SOUND
     )

@@ -55,13 +55,9 @@ class AnyText(_TextField):
         value = super().get_db_prep_value(value, connection, prepared)
         return escaped(value) if isinstance(value, str) and refuses_nul(connection) else value
 
-    def get_db_converters(self, connection: BaseDatabaseWrapper) -> list[Any]:
-        """Add a converter that unescapes loaded strings, if the database can't store NUL.
-
-        Other databases skip the converter for speed, because startup may read 100,000 rows.
-        """
-        own = [_from_database] if refuses_nul(connection) else []
-        return [*super().get_db_converters(connection), *own]
+    def from_db_value(self, value: Any, _expression: Any, connection: BaseDatabaseWrapper) -> Any:
+        """Unescape a string that `get_db_prep_value` escaped."""
+        return unescaped(value) if value and refuses_nul(connection) else value
 
 
 class Words(models.JSONField):
@@ -89,7 +85,3 @@ class Words(models.JSONField):
         """Unescape each string that `get_db_prep_value` escaped."""
         words = super().from_db_value(value, expression, connection)
         return [unescaped(word) for word in words] if refuses_nul(connection) else words
-
-
-def _from_database(value: str | None, *_: object) -> str | None:
-    return None if value is None else unescaped(value)

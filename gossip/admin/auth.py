@@ -3,8 +3,8 @@
 from contextlib import suppress
 from typing import Any
 
+from django.conf import settings
 from django.http import HttpRequest, HttpResponseForbidden
-from django.middleware.csrf import REASON_NO_CSRF_COOKIE
 from django.template import TemplateDoesNotExist
 from django.template.loader import render_to_string
 
@@ -56,7 +56,8 @@ def form_refused(request: HttpRequest, reason: str = "") -> HttpResponseForbidde
     """Return a 403 response that explains a failed CSRF check. This is the `CSRF_FAILURE_VIEW`."""
     with suppress(TemplateDoesNotExist):
         return HttpResponseForbidden(render_to_string("403_csrf.html", request=request))
-    text = NO_COOKIE if reason == REASON_NO_CSRF_COOKIE else reason
+    name = settings.SESSION_COOKIE_NAME if settings.CSRF_USE_SESSIONS else settings.CSRF_COOKIE_NAME
+    text = reason if name in request.COOKIES else NO_COOKIE
     origin = request.headers.get("Origin")
     if origin not in {None, f"{request.scheme}://{request.get_host()}"}:
         text = (

@@ -18,7 +18,7 @@ from typing import Any, Final, cast
 
 from django.conf import settings
 from django.core.exceptions import MiddlewareNotUsed
-from django.core.handlers.asgi import ASGIHandler, get_script_prefix
+from django.core.handlers.asgi import ASGIHandler
 from django.core.handlers.exception import convert_exception_to_response
 from django.http import HttpRequest
 from django.http.response import HttpResponseBase
@@ -226,14 +226,18 @@ def unavailable(scope: Scope, message: str, reason: str) -> HttpResponseBase:
     return add_cors_headers(request, response)
 
 
+def path_info(scope: Scope) -> str:
+    """Return the path that Django will resolve, without the script name or root path."""
+    path: str = scope["path"]
+    return path.removeprefix(settings.FORCE_SCRIPT_NAME or scope.get("root_path", ""))
+
+
 def max_body(scope: Scope) -> int:
     """Return the body size limit, in bytes, for a request to one of the node's views."""
     if scope["method"] != "POST":
         return MAX_BODY
-    path: str = scope["path"].removeprefix(get_script_prefix(scope).rstrip("/"))
-    return (
-        MAX_BATCH if path.removesuffix("/") in {"/gossip/batch", "/gossip/messages"} else MAX_BODY
-    )
+    is_batch = path_info(scope).strip("/") in {"gossip/batch", "gossip/messages"}
+    return MAX_BATCH if is_batch else MAX_BODY
 
 
 async def _send_while_connected(sending: Awaitable[None], receive: Receive) -> None:

@@ -118,7 +118,7 @@ class _NodeCollector:
 def _node_metrics(
     overview: Overview, silent_members: list[MemberView], connected: list[MemberView]
 ) -> Iterator[Metric]:
-    from prometheus_client.metrics_core import GaugeMetricFamily, InfoMetricFamily
+    from prometheus_client.core import GaugeMetricFamily, InfoMetricFamily
 
     info = {"version": __version__, "node_id": overview.me.node_id, "region": overview.me.region}
     yield InfoMetricFamily("gossip_node", "The version, ID and region of this node.", info)
@@ -243,7 +243,7 @@ def _node_metrics(
 
 
 def _counter_metrics(overview: Overview) -> Iterator[Metric]:
-    from prometheus_client.metrics_core import CounterMetricFamily
+    from prometheus_client.core import CounterMetricFamily
 
     counted = overview.stats
     for field, label in COUNTERS.items():
@@ -261,7 +261,7 @@ def _counter_metrics(overview: Overview) -> Iterator[Metric]:
 
 
 def _subscription_metrics() -> Iterator[Metric]:
-    from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily
+    from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 
     counts = services.watch_counts()
     yield GaugeMetricFamily(
@@ -294,7 +294,7 @@ def _subscription_metrics() -> Iterator[Metric]:
 
 
 def _runtime_metrics(vitals: Vitals) -> Iterator[Metric]:
-    from prometheus_client.metrics_core import (
+    from prometheus_client.core import (
         CounterMetricFamily,
         GaugeMetricFamily,
         InfoMetricFamily,
@@ -388,7 +388,7 @@ def _runtime_metrics(vitals: Vitals) -> Iterator[Metric]:
 
 
 def _restart_metrics(crashes: int) -> Iterator[Metric]:
-    from prometheus_client.metrics_core import GaugeMetricFamily
+    from prometheus_client.core import GaugeMetricFamily
 
     text = "Starts of the node in the last 30 minutes that didn't follow a clean shutdown."
     yield GaugeMetricFamily("gossip_recent_crashes", text, crashes)
@@ -404,7 +404,7 @@ def _restart_metrics(crashes: int) -> Iterator[Metric]:
 
 
 def _histogram(name: str, text: str, observed: Distribution) -> Metric:
-    from prometheus_client.metrics_core import HistogramMetricFamily
+    from prometheus_client.core import HistogramMetricFamily
 
     bounds = [*map(str, observed.bounds), "+Inf"]
     buckets = list(zip(bounds, observed.counts, strict=True))

@@ -1,6 +1,6 @@
 """Provides Django's `SECRET_KEY`, which is either configured or generated once and saved."""
 
-from django.core.management.utils import get_random_secret_key
+import secrets
 
 from gossip.conf import NodeSettings
 from gossip.core.errors import ConfigurationError
@@ -22,7 +22,7 @@ def secret_key(settings: NodeSettings) -> str:
     path = settings.data_dir / FILE_NAME
     try:
         if not path.exists():
-            made = get_random_secret_key()
+            made = secrets.token_urlsafe(37)
             if not settings.data_dir.is_dir():
                 return made
             create_once(path, f"{made}\n".encode())

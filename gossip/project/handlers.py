@@ -29,12 +29,6 @@ def max_body() -> float:
     return inf if limit is None else limit
 
 
-def path_info(scope: Scope) -> str:
-    """Return the path that Django will resolve, without the script name or root path."""
-    path: str = scope["path"]
-    return path.removeprefix(settings.FORCE_SCRIPT_NAME or scope.get("root_path", ""))
-
-
 class ProjectHandler(ASGIHandler):
     """Django's handler with a limit on the size of request bodies, for the project's own views."""
 
@@ -139,7 +133,7 @@ class NodeHandler(_QueuedHandler):
         self._short = short
 
     def _upload(self, scope: Scope, receive: Receive) -> Upload:
-        match = self._short.find(path_info(scope))
+        match = self._short.find(handler.path_info(scope))
         if match is None or (guard := guard_of(match.func)) is None:
             return super()._upload(scope, receive)
         # Use a separate upload budget for authorized writes, so that unauthorized clients can't

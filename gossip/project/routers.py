@@ -23,7 +23,7 @@ from gossip.api.policies import has_policies
 from gossip.api.requests import bare_request
 from gossip.api.uploads import UploadBudget
 from gossip.host.asgi_wrappers import Lazy, is_refused_as_remote
-from gossip.project.handlers import AdminHandler, NodeHandler, ProjectHandler, max_body, path_info
+from gossip.project.handlers import AdminHandler, NodeHandler, ProjectHandler, max_body
 from gossip.project.turns import Lane
 from gossip.routing import refuse
 from gossip.runtime.websocket import NOT_A_LINK
@@ -81,7 +81,7 @@ def http_router() -> Application:
     long = long_path(short) if rules else Lazy(lambda: long_path(short))
 
     async def choose(scope: Scope, receive: Receive, send: Send) -> None:
-        path = path_info(scope)
+        path = handler.path_info(scope)
         is_short = (not rules and short.serves(path)) or (
             # With `GOSSIP_HTTP_ACCESS=local`, send requests from other machines to `ApiHandler`,
             # which rejects them without reading the body. Health probes are exempt.
@@ -137,7 +137,7 @@ def long_path(short: handler.ApiHandler) -> Application:
     may_reroute = not NEUTRAL_MIDDLEWARE.issuperset(settings.MIDDLEWARE)
 
     def handler_of(scope: Scope) -> Application:
-        match = short.find(path := path_info(scope))
+        match = short.find(path := handler.path_info(scope))
         if match is None:
             if may_reroute and not path.startswith("/gossip/"):
                 return project

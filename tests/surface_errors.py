@@ -47,7 +47,15 @@ REQUESTS = (
 )
 """Requests that fail on any node. Each has a method, a URL and optionally a JSON body."""
 SOURCES = {
-    "gossip/api": {"failure", "unavailable", "ParseError", "PermissionDenied", "NotAuthenticated"},
+    "gossip/api": {
+        "failure",
+        "unavailable",
+        "ParseError",
+        "parse_error",
+        "OutOfScope",
+        "PermissionDenied",
+        "NotAuthenticated",
+    },
     "gossip/consul": {"ParseError", "UnsupportedFeature"},
     "gossip/core": {"WriteRefused"},
     "gossip/runtime": {"WriteRefused", "SendRefused", "WriteUnanswered"},

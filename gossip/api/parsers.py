@@ -175,11 +175,11 @@ def decoded(text: bytes, decode: Callable[[bytes], T], *shapes: type[msgspec.Str
     try:
         return decode(text)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        kind = _InvalidWrite if WriteBody in shapes else ParseError
+        parse_error = _InvalidWrite if WriteBody in shapes else ParseError
         # msgspec gives the path of the invalid field only in its message.
         if str(error).endswith("`$.ttl`"):
-            kind = _InvalidTtl
-        raise kind(f"Invalid request body: {describe_error(error, *shapes)}") from None
+            parse_error = _InvalidTtl
+        raise parse_error(f"Invalid request body: {describe_error(error, *shapes)}") from None
     except RecursionError:
         raise ParseError(f"A value is nested deeper than {LIMITS.depth}") from None
 
@@ -204,8 +204,8 @@ def number(fields: Mapping[str, Any], name: str) -> float | msgspec.UnsetType:
     try:
         return msgspec.json.decode(text, type=int | float)
     except msgspec.DecodeError:
-        kind = _InvalidTtl if name == "ttl" else ParseError
-        raise kind(f"`{name}` must be a number") from None
+        parse_error = _InvalidTtl if name == "ttl" else ParseError
+        raise parse_error(f"`{name}` must be a number") from None
 
 
 def copies(fields: Mapping[str, Any]) -> int | str | None:

@@ -7,8 +7,10 @@ from pytest_django import Settings
 
 from gossip.runtime import registry
 from gossip.testing.loop import BackgroundLoop
-from tests.api.conftest import FakeHandle
+from tests.api.conftest import FakeHandle, long_timeouts
 from tests.support.fake_node import FakeNode
+
+__all__ = ["long_timeouts"]
 
 
 @pytest.fixture(autouse=True)

@@ -21,7 +21,7 @@ from gossip.admin.login_limit import ATTEMPTS, LoginLimit
 from gossip.api.handler import ApiHandler
 from gossip.project.routers import long_path
 from gossip.urls import admin_urls
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 pytestmark = pytest.mark.django_db(transaction=True)
 both_paths = pytest.mark.parametrize("root", ["/admin/", "/de/admin/"])
@@ -44,7 +44,7 @@ class SlowBackend(BaseBackend):
 
     def authenticate(self, request, username, password):
         self.checked.append(password)
-        assert self.finish.wait(30)
+        assert self.finish.wait(DEADLINE)
 
 
 @pytest.fixture(autouse=True)
@@ -106,7 +106,7 @@ async def test_simultaneous_logins_cannot_exceed_limit(web, settings, monkeypatc
     monkeypatch.setattr(SlowBackend, "finish", threading.Event(), raising=False)
     logins = [asyncio.create_task(log_in(web, "/de/admin/")) for _ in range(2 * ATTEMPTS)]
     await until(
-        lambda: len(SlowBackend.checked) + sum(login.done() for login in logins) >= len(logins), 30
+        lambda: len(SlowBackend.checked) + sum(login.done() for login in logins) >= len(logins)
     )
     SlowBackend.finish.set()
     assert sorted(await asyncio.gather(*logins)) == [200] * ATTEMPTS + [429] * ATTEMPTS

@@ -13,6 +13,7 @@ from gossip.api.handler import ApiHandler
 from gossip.runtime import registry
 from gossip.runtime.interfaces import Hub
 from tests.support.fake_node import FakeNode
+from tests.support.waiting import DEADLINE
 
 Configure: TypeAlias = Callable[..., httpx.AsyncClient]
 
@@ -27,6 +28,17 @@ class FakeHandle:
     @property
     def hub(self) -> Hub:
         raise NotImplementedError("nobody dials this node")
+
+
+@pytest.fixture(autouse=True)
+def long_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep a slow or paused machine from reaching the views' timeouts of a few seconds."""
+    for name in (
+        "gossip.api.throttling.THROTTLE_TIMEOUT",
+        "gossip.dashboard.views.WITHIN",
+        "gossip.services.dispatch.TIMEOUT",
+    ):
+        monkeypatch.setattr(name, DEADLINE)
 
 
 @pytest.fixture

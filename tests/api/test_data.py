@@ -16,6 +16,7 @@ from gossip.services import dispatch
 from tests.support.asgi import ask, scope
 from tests.support.error_bodies import error_body
 from tests.support.fake_node import NOW, FakeNode
+from tests.support.waiting import DEADLINE
 
 JSON = {"Content-Type": "application/json"}
 
@@ -394,14 +395,14 @@ async def test_thousand_pending_writes_need_no_extra_threads(
     client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # Raise the timeout, because the first writes must wait until the last ones have arrived.
-    monkeypatch.setattr(dispatch, "TIMEOUT", 60.0)
+    monkeypatch.setattr(dispatch, "TIMEOUT", 2 * DEADLINE)
     fake.gate.clear()
     threads = threading.active_count()
     writes = [
         asyncio.create_task(post(client, f'{{"key":"k{number}","value":{number}}}'))
         for number in range(1_000)
     ]
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(DEADLINE):
         await fake.until_waiting(1_000)
     assert threading.active_count() <= threads
     fake.gate.set()

@@ -18,7 +18,7 @@ from gossip.services import ChangeKind
 from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent
 from tests.support.asgi import ask, scope
 from tests.support.fake_node import ME, NOW, FakeNode
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 ALL = frozenset(ChangeKind)
 
@@ -71,7 +71,7 @@ async def browsing(
         yield browser
     finally:
         browser.leaves.set()
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(DEADLINE):
             await task
 
 

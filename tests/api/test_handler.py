@@ -15,7 +15,7 @@ from gossip.utils.asgi import Message
 from tests.support.asgi import ask, scope, stays_connected
 from tests.support.error_bodies import error_body
 from tests.support.fake_node import FakeNode
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 JSON = {"content-type": "application/json"}
 
@@ -83,7 +83,7 @@ async def test_413_response_completes_even_if_declared_body_never_arrives(
     monkeypatch.setattr("gossip.api.uploads.LINGER", 0)
     client = Upload(0)
     request = scope("POST", b"/gossip/data", headers={"content-length": str(MAX_BODY + 1)})
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(DEADLINE):
         await ApiHandler()(request, stays_connected, client.send)
     assert client.events[0][1]["status"] == 413
     assert not client.events[-1][1].get("more_body")
@@ -123,7 +123,7 @@ async def test_listing_stops_when_client_disconnects(fake: FakeNode) -> None:
             stuck.set()
             await stays_connected()
 
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(DEADLINE):
         await ApiHandler()(scope("GET", b"/gossip/data"), receive, send)
     assert stuck.is_set()
 

@@ -16,6 +16,7 @@ from gossip.core.replica.entries import Entry
 from tests.support.asgi import ask, scope
 from tests.support.child_process import checkout_environment, run_python
 from tests.support.fake_node import FakeNode
+from tests.support.waiting import DEADLINE
 
 GZIP = {"accept-encoding": "gzip"}
 
@@ -157,7 +158,7 @@ async def test_gzip_middleware_does_not_compress_streamed_listing(
 @pytest.mark.usefixtures("compressing")
 async def test_gzip_middleware_does_not_buffer_event_stream(fake: FakeNode) -> None:
     answer = await AsyncClient().get("/gossip/events", headers=GZIP)
-    async with aclosing(aiter(answer)) as events, asyncio.timeout(10):
+    async with aclosing(aiter(answer)) as events, asyncio.timeout(DEADLINE):
         assert b"event: hello" in await anext(events)
         for number in range(2):
             await services.aset("k", number)

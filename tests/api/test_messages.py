@@ -14,7 +14,8 @@ from tests.api.conftest import Configure
 from tests.api.test_access import password
 from tests.api.test_events import browsing, heard, parse
 from tests.support.fake_node import FakeNode
-from tests.support.waiting import until
+from tests.support.loop_clock import advance_clock
+from tests.support.waiting import DEADLINE, until
 
 PATH = "/gossip/messages"
 NEWS = {"topic": "news", "value": 1}
@@ -59,10 +60,11 @@ async def test_identical_messages_are_streamed_with_distinct_positions(fake: Fak
 async def test_query_events_include_deadline_and_expired_queries_are_skipped(
     fake: FakeNode,
 ) -> None:
+    began = int(time.time() * 1000)
     async with browsing(path=PATH.encode()) as listener:
         await until(lambda: listener.events)
         now = listener.events[0].data["now"]
-        assert abs(now - time.time() * 1000) < 20_000
+        assert began <= now <= time.time() * 1000
         deadlines = now + 60_000, now, now + 70_000
         fake.listeners.deliver(
             DeliveredMessage("0xa", "t", b"1", "", "r", None, at) for at in deadlines
@@ -202,12 +204,13 @@ async def test_overloaded_or_stopping_node_rejects_send_with_retry_after(
 async def test_query_streams_replies_until_wait_expires(
     client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    posting = asyncio.create_task(client.post(PATH, json=NEWS | {"wait": 0.3}))
+    posting = asyncio.create_task(client.post(PATH, json=NEWS | {"wait": 250.5}))
     await until(lambda: fake.sent)
     [query] = fake.sent
-    assert query == Outgoing("news", b"1", "", query.reply, timeout=300)
+    assert query == Outgoing("news", b"1", "", query.reply, timeout=250_500)
     fake.listeners.deliver([DeliveredMessage("0xa", query.reply, b'"yes"', "0xme", "")])
-    answer = await posting
+    advance_clock(250.5)
+    answer = await asyncio.wait_for(posting, DEADLINE)
     assert (answer.status_code, answer.headers["Content-Type"]) == (200, "text/event-stream")
     reply, end = named(answer.content)
     assert (reply.kind, reply.data["from"], reply.data["value"]) == ("reply", "0xa", "yes")
@@ -228,7 +231,7 @@ async def test_sending_and_listening_need_the_right_to_write(
     configure: Configure, fake: FakeNode, method: str, headers: dict[str, str], status: int
 ) -> None:
     client = configure(api_tokens=frozenset({"writer"}), read_tokens=frozenset({"reader"}))
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(DEADLINE):
         answer = await client.request(method, PATH, headers=headers, json=NEWS)
     assert (answer.status_code, fake.sent) == (status, [])
     assert answer.headers.get("WWW-Authenticate", "Bearer").startswith("Bearer")

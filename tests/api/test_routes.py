@@ -22,7 +22,7 @@ from gossip.utils.asgi import Message
 from tests.api.conftest import Configure
 from tests.support.asgi import ask, scope, stays_connected
 from tests.support.fake_node import FakeNode
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 SCOPES = {
     "empty": "",
@@ -197,7 +197,7 @@ async def test_unauthorized_request_is_rejected_before_body_arrives(
         headers = {"content-length": "1000000", "authorization": f"Bearer {token}"}
         request = scope("POST", b"/gossip/batch", headers=headers)
         answering = asyncio.create_task(ApiHandler()(request, stays_connected, sent.put))
-        start = await asyncio.wait_for(sent.get(), 10)
+        start = await asyncio.wait_for(sent.get(), DEADLINE)
         answering.cancel()
         assert start["status"] == expected
         assert (b"Connection", b"close") in start["headers"]

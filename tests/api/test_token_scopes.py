@@ -26,7 +26,7 @@ from tests.support.fake_node import FakeNode
 from tests.support.multi_process_node import ScaledNode
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.waiting import eventually, until
+from tests.support.waiting import DEADLINE, eventually, until
 
 SHOP = table("shop", 'read = ["d/", "b/", "b/2"]\nwrite = ["f/"]\nlisten = ["sign"]')
 OTHER = table("other", 'read = [""]')
@@ -111,7 +111,7 @@ async def test_paged_listings_include_only_keys_in_token_scope(
 async def test_listing_or_watch_of_prefix_outside_scope_gets_403(
     shop: httpx.AsyncClient, path: str
 ) -> None:
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(DEADLINE):
         refused = await shop.get(path)
     message = "Token 'shop' lacks the right `read` for any key that begins with 'c'"
     assert (refused.status_code, refused.json()["message"]) == (403, message)

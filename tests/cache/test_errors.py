@@ -14,7 +14,7 @@ from gossip.runtime import registry
 from gossip.testing.engine import MemoryEngine
 from tests.support.fake_node import FakeNode
 from tests.support.runtime_fakes import MemoryJournal
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 cache = GossipCache("", {"KEY_PREFIX": "p"})
 
@@ -117,7 +117,7 @@ async def overtaken(journal: MemoryJournal, call: Awaitable[Any]) -> Any:
     other = asyncio.create_task(services.aset("p/k", 10))
     await until(lambda: journal.waiting)
     ours = asyncio.ensure_future(call)
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(DEADLINE):
         while len(journal.waiting) == 1 and not (await services.aoverview()).stats.writes_refused:
             await asyncio.sleep(0)
     journal.held = False

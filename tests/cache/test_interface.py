@@ -123,7 +123,7 @@ def test_keys_are_validated_by_node_limits_instead_of_memcached_limits(cache: An
 def test_timeout_argument_sets_entry_ttl(
     make: Any, timeout: float | None, expected: float | None
 ) -> None:
-    cache = make(TIMEOUT=7)
+    cache = make(TIMEOUT=700)
     cache.set("set", 1, timeout)
     cache.add("add", 1, timeout)
     cache.get_or_set("get_or_set", 1, timeout)

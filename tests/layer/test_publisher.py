@@ -18,7 +18,8 @@ from gossip.layer.groups import ENTRIES, MEMBERS, group_name, message_of
 from gossip.runtime import watch
 from gossip.services import Change, ChangeKind
 from gossip.testing import memory_node
-from tests.stores.databases import until
+from tests.support.loop_clock import advance_clock
+from tests.support.waiting import DEADLINE, until
 
 
 class Layer(InMemoryChannelLayer):
@@ -48,7 +49,7 @@ class Layer(InMemoryChannelLayer):
 
     async def heard(self) -> tuple[bool, list[str]]:
         """Receive the next message. Return whether there was a gap before it, and its keys."""
-        message = await asyncio.wait_for(self.receive("consumer"), 20)
+        message = await asyncio.wait_for(self.receive("consumer"), DEADLINE)
         keys = [change["key"] for change in json.loads(message["changes"])]
         return self._position.missed(message), keys
 
@@ -62,8 +63,8 @@ class Layer(InMemoryChannelLayer):
 @pytest.fixture
 async def layer(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Layer]:
     monkeypatch.setattr(publisher, "RETRY", 0.001)
-    for name in ("SEND_WITHIN", "HEARTBEAT_SOON"):
-        monkeypatch.setattr(publisher, name, 30.0)
+    for name in ("SEND_WITHIN", "HEARTBEAT_SOON", "HEARTBEAT"):
+        monkeypatch.setattr(publisher, name, 10 * DEADLINE)
     with memory_node():
         layer = Layer()
         await layer.group_add(await entries_group(), "consumer")
@@ -99,11 +100,10 @@ async def test_consumer_detects_gap_when_publisher_falls_behind(layer: Layer) ->
 async def test_timed_out_message_is_not_retried_and_consumer_detects_gap(
     layer: Layer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for name in ("SEND_WITHIN", "HEARTBEAT_SOON"):
-        monkeypatch.setattr(publisher, name, 0.01)
-    layer.open.clear()
+    await layer.hang()
+    monkeypatch.setattr(publisher, "HEARTBEAT_SOON", 0.01)
     with capture_logs() as logged:
-        await services.aset("lost", 1)
+        advance_clock(publisher.SEND_WITHIN)
         await until(lambda: any(each["event"] == "publishing_failing" for each in logged))
     layer.open.set()
     assert await layer.heard() == (True, [])
@@ -149,9 +149,11 @@ def test_layer_prefixes_setting_is_parsed_into_key_prefixes(
     assert load({"GOSSIP_LAYER_PREFIXES": text}, Path("/")).published_prefixes == prefixes
 
 
-async def test_only_configured_topics_are_published_and_replies_are_excluded() -> None:
+async def test_only_configured_topics_are_published_and_replies_are_excluded(monkeypatch):
+    monkeypatch.setattr(publisher, "HEARTBEAT_SOON", 10 * DEADLINE)
+
     async def heard() -> list[dict[str, Any]]:
-        message = await asyncio.wait_for(layer.receive("consumer"), 20)
+        message = await asyncio.wait_for(layer.receive("consumer"), DEADLINE)
         assert message["type"] == "gossip.messages"
         return list(json.loads(message["messages"]))
 

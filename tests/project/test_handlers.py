@@ -8,6 +8,7 @@ import threading
 from dataclasses import replace
 from io import BytesIO
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from asgiref.sync import sync_to_async
@@ -21,9 +22,25 @@ from gossip.project import turns
 from gossip.project.handlers import AdminRequest
 from gossip.project.routers import AT_ONCE, LOGINS_AT_ONCE, long_path
 from tests.support.asgi import ask, scope, stays_connected
-from tests.support.waiting import until
+from tests.support.loop_clock import advance_clock
+from tests.support.waiting import DEADLINE, until
 
 LOGIN = b"/admin/login/"
+
+
+@pytest.fixture(autouse=True)
+def long_queue_timeout(monkeypatch):
+    """Let requests time out in their queue only when a test advances the clock."""
+    monkeypatch.setattr(turns, "MAX_WAIT", 10 * DEADLINE)
+
+
+async def ask_until_queue_timeout(handler, request):
+    """Send a request, advance the clock once it is queued, and return the response."""
+    with patch.object(turns.Turn, "begin", autospec=True, side_effect=turns.Turn.begin) as begin:
+        asking = asyncio.create_task(ask(handler, request))
+        await until(lambda: begin.await_count)
+    advance_clock(turns.MAX_WAIT)
+    return await asyncio.wait_for(asking, DEADLINE)
 
 
 async def test_oversized_body_is_rejected_with_413() -> None:
@@ -51,7 +68,7 @@ async def test_write_cancelled_by_server_shutdown_returns_503(monkeypatch):
     monkeypatch.setattr(ASGIHandler, "__call__", hang)
     handler = long_path(ApiHandler())
     request = asyncio.create_task(handler(scope("POST", b"/gossip/data"), receive, send))
-    await asyncio.wait_for(reached.wait(), 10)
+    await asyncio.wait_for(reached.wait(), DEADLINE)
     request.cancel()
     with pytest.raises(asyncio.CancelledError):
         await request
@@ -117,7 +134,7 @@ async def test_each_request_queue_limits_how_many_views_run_concurrently(
         with lock:
             under_way += 1
             most = max(most, under_way)
-        assert go.wait(10)
+        assert go.wait(DEADLINE)
         with lock:
             under_way -= 1
         return HttpResponse(b"done")
@@ -136,7 +153,7 @@ async def test_each_request_queue_limits_how_many_views_run_concurrently(
     for line in lines:
         line.put_nowait({"type": "http.request"})
     staying = [asyncio.create_task(ask(handler, scope("GET", path))) for _ in range(3 * at_once)]
-    await until(lambda: under_way >= at_once, 10)
+    await until(lambda: under_way >= at_once)
     # Disconnecting doesn't free a slot, because the request's thread keeps running.
     for line in lines:
         line.put_nowait({"type": "http.disconnect"})
@@ -150,19 +167,20 @@ async def test_each_request_queue_limits_how_many_views_run_concurrently(
 
 
 async def test_queue_timeout_returns_503_without_affecting_other_queues(monkeypatch, settings):
-    go = asyncio.Event()
+    go, started = asyncio.Event(), []
 
     async def respond(_, request):
         if request.path == "/gossip/data":
+            started.append(request)
             await go.wait()
         return HttpResponse()
 
     monkeypatch.setattr(ASGIHandler, "get_response_async", respond)
-    monkeypatch.setattr(turns, "MAX_WAIT", 0.05)
     settings.MIDDLEWARE = ["django.middleware.locale.LocaleMiddleware"]
     handler, read = long_path(ApiHandler()), scope("GET", b"/gossip/data")
-    *running, last = [asyncio.create_task(ask(handler, read)) for _ in range(AT_ONCE + 1)]
-    refused = await last
+    running = [asyncio.create_task(ask(handler, read)) for _ in range(AT_ONCE)]
+    await until(lambda: len(started) == AT_ONCE)
+    refused = await ask_until_queue_timeout(handler, read)
     assert (refused.status, refused.headers["retry-after"]) == (503, "1")
     assert b"nothing was written" in refused.body
     for path in (b"/healthz", b"/admin/", b"/de/shop"):
@@ -184,27 +202,29 @@ async def test_queue_timeout_returns_503_without_affecting_other_queues(monkeypa
 async def test_stalled_user_requests_are_logged_and_do_not_block_token_clients(
     monkeypatch, settings, credentials
 ):
-    database_responds = asyncio.Event()
+    database_responds, started = asyncio.Event(), []
 
     async def respond(_, request):
         if request.path == "/gossip/peers":
+            started.append(request)
             await database_responds.wait()
         return HttpResponse()
 
     monkeypatch.setattr(ASGIHandler, "get_response_async", respond)
-    monkeypatch.setattr(turns, "MAX_WAIT", 0.05)
     settings.GOSSIP = replace(settings.GOSSIP, api_tokens=frozenset({"node-token"}))
     handler, by_user = long_path(ApiHandler()), scope("GET", b"/gossip/peers", headers=credentials)
     token = {"authorization": "Bearer node-token"}
     with capture_logs() as logs:
         stalled = [asyncio.create_task(ask(handler, by_user)) for _ in range(AT_ONCE)]
         try:
+            await until(lambda: len(started) == AT_ONCE)
+            advance_clock(turns.MAX_WAIT)
             # The stall is logged even though no request has been refused yet.
-            await until(lambda: logs, 10)
+            await until(lambda: logs)
             for headers in (token, token | {"cookie": "load-balancer=1"}, {}):
                 read = scope("GET", b"/gossip/data", headers=headers)
                 assert (await ask(handler, read)).status == 200
-            assert (await ask(handler, by_user)).status == 503
+            assert (await ask_until_queue_timeout(handler, by_user)).status == 503
         finally:
             database_responds.set()
         assert {response.status for response in await asyncio.gather(*stalled)} == {200}
@@ -220,12 +240,15 @@ async def test_unreadable_tokens_file_results_in_503(settings, tmp_path):
     assert "GOSSIP_TOKENS_FILE" in response.json()["message"]
 
 
-async def test_view_that_waits_for_change_is_not_logged_as_stalled(monkeypatch):
-    monkeypatch.setattr(turns, "MAX_WAIT", 1)
+async def test_view_that_waits_for_change_is_not_logged_as_stalled():
+    async def view():
+        asyncio.get_running_loop().call_soon(advance_clock, turns.MAX_WAIT)
+        await asyncio.sleep(turns.MAX_WAIT)
+
     turn = turns.Turn(turns.Lane("clients", 1))
     with capture_logs() as logs:
         await turn.begin()
-        await turn.around_view(lambda: asyncio.sleep(turns.MAX_WAIT))
+        await turn.around_view(view)
         turn.end()
     assert logs == []
 

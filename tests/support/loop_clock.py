@@ -27,4 +27,4 @@ def advance_clock(seconds: float) -> None:
     loop = asyncio.get_running_loop()
     clock = loop.time if isinstance(loop.time, _Clock) else _Clock(loop.time)
     clock.skipped += seconds
-    loop.time = clock  # type: ignore[method-assign]
+    loop.time = clock

@@ -19,8 +19,19 @@ from gossip.routing import websocket_application, websocket_urlpatterns
 from gossip.runtime import registry
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from tests.support.fake_hub import Listening
+from tests.support.waiting import DEADLINE
 
 Configure = Callable[..., None]
+
+
+class Peer(WebsocketCommunicator):
+    """A communicator that waits for `DEADLINE` seconds, instead of Channels' default of one."""
+
+    async def receive_output(self, _timeout=None):
+        return await super().receive_output(DEADLINE)
+
+    async def wait(self, _timeout=None):
+        await super().wait(DEADLINE)
 
 
 @pytest.fixture(autouse=True)
@@ -42,15 +53,15 @@ async def hub() -> AsyncIterator[Listening]:
     registry.unregister(node)
 
 
-async def connected(application: Application | None = None, **scope: Any) -> WebsocketCommunicator:
-    peer = WebsocketCommunicator(application or websocket_application(), "/ws")
+async def connected(application: Application | None = None, **scope: Any) -> Peer:
+    peer = Peer(application or websocket_application(), "/ws")
     peer.scope.update(scope)
     assert await peer.connect() == (True, None)
     return peer
 
 
 async def accepts(application: Application, path: str = "/ws", **scope: Any) -> bool:
-    peer = WebsocketCommunicator(application, path)
+    peer = Peer(application, path)
     peer.scope.update(scope)
     accepted, _ = await peer.connect()
     await peer.disconnect()
@@ -174,7 +185,7 @@ async def test_other_websocket_paths_are_passed_to_site_with_unchanged_scope(
         scopes.append(scope)
         await send({"type": "websocket.accept"})
 
-    visitor = WebsocketCommunicator(websocket_application(site), path)
+    visitor = Peer(websocket_application(site), path)
     visitor.scope["root_path"] = "/shop"
     sent = dict(visitor.scope)
     await visitor.connect()

@@ -18,7 +18,7 @@ from gossip.runtime.interfaces import OpenLink
 from tests.support.fake_hub import Link, Listening
 from tests.support.fake_node import FakeNode
 from tests.support.ports import free_port
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 WRITE = Worker.write, "k", b"1", None, None, None
 
@@ -89,8 +89,7 @@ async def world() -> AsyncIterator[World]:
 
 @pytest.fixture
 async def lonely(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[World]:
-    """A `World` whose RPC server hasn't started yet, with short timeouts."""
-    monkeypatch.setattr(forwarding, "WORKER_TIMEOUT", 0.1)
+    """A `World` whose RPC server hasn't started yet, and whose client retries often."""
     monkeypatch.setattr(upstream, "RECONNECT_INTERVAL", 0.01)
     made = World()
     await made.client.begin()
@@ -244,7 +243,8 @@ async def test_unencodable_call_does_not_affect_other_calls(world: World) -> Non
     assert first.result.key == third.result.key == "k"  # type: ignore[union-attr]
 
 
-async def test_calls_wait_for_new_worker(lonely: World) -> None:
+async def test_calls_wait_for_new_worker(lonely: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(upstream, "TAKEOVER_TIMEOUT", DEADLINE)
     asked = [asyncio.create_task(lonely.client.call(*WRITE)) for _ in range(3)]
     await asyncio.sleep(0.05)
     await lonely.open()
@@ -261,14 +261,16 @@ async def test_client_disconnects_from_unresponsive_worker_and_reconnects_later(
     with pytest.raises(WriteUnanswered):
         await calling
     assert not world.client.connected
+    monkeypatch.setattr(upstream, "RESPONSE_TIMEOUT", DEADLINE)
     answering.set()
-    await world.client.wait_connected(5)
+    await until(lambda: world.client.connected)
 
 
 async def test_local_event_loop_stall_is_not_logged_as_worker_outage(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(upstream, "RESPONSE_TIMEOUT", 1.5)
+    monkeypatch.setattr(upstream, "TAKEOVER_TIMEOUT", DEADLINE)
     # Cancel any health check that started with the original, longer timeout.
     world.client.reconnect_now()
     await world.client.call(*WRITE)

@@ -9,6 +9,7 @@ import pytest
 
 from gossip.core import user_messages
 from gossip.core.errors import Unavailable
+from gossip.core.events import Instant
 from gossip.core.replica.entries import Entry
 from gossip.rpc.server import SOCKET, RpcServer, serve_locally
 from gossip.runtime.listeners import Gap, Message, Topics
@@ -62,7 +63,9 @@ async def test_listeners_receive_same_message_object_and_end_when_worker_stops(
 
 
 @pytest.mark.parametrize("skew", [0, 3_600_000])
-async def test_query_deadline_is_adjusted_for_worker_clock_skew(world: World, skew: int) -> None:
+async def test_query_deadline_is_adjusted_for_worker_clock_skew(
+    world: World, skew: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def update_last_seen() -> int:
         now = instant().wall + skew
         world.node.set_overview(me=msgspec.structs.replace(me, last_seen=now))
@@ -74,10 +77,12 @@ async def test_query_deadline_is_adjusted_for_worker_clock_skew(world: World, sk
     now = update_last_seen()
     world.node.listeners.deliver(
         user_messages.DeliveredMessage("b", topic, b"1", "", "r", deadline=now + left)
-        for topic, left in (("first", 60_000), ("abandoned", 300), ("wanted", 60_000))
+        for topic, left in (("first", 600_000), ("abandoned", 60_000), ("wanted", 600_000))
     )
     assert (await anext(listener)).key == "first"
-    await asyncio.sleep(0.6)  # Let the second query expire.
+    # Let the second query expire.
+    later = Instant(instant().monotonic, instant().wall + 120_000)
+    monkeypatch.setattr("gossip.runtime.listeners.instant", lambda: later)
     assert (await anext(listener)).key == "wanted"
     await world.stop()
 

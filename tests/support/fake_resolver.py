@@ -6,13 +6,18 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
 from gossip.transport.resolver import Resolver
+from tests.support.loop_clock import advance_clock
 
 
 def leading_to(*addresses: str, after: float = 0.0) -> Resolver:
-    """A resolver that answers every name with these addresses, after so many seconds."""
+    """A resolver that answers every name with these addresses.
+
+    Each lookup advances the event loop's clock by `after` seconds.
+    """
 
     async def look_up(host: str) -> list[str]:
-        await asyncio.sleep(after)
+        advance_clock(after)
+        await asyncio.sleep(0)
         return list(addresses)
 
     return Resolver(look_up=look_up)

@@ -23,7 +23,7 @@ from tests.support.fake_hub import Link, Listening
 from tests.support.fake_resolver import leading_to, silent
 from tests.support.ports import free_port
 from tests.support.raw_http_server import http_peer, sized
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 HERE = "127.0.0.1"
 THERE = "127.0.9.2"
@@ -90,7 +90,8 @@ async def test_unresponsive_address_does_not_delay_fetch() -> None:
 
 
 async def test_slow_dns_lookup_does_not_count_towards_connect_timeout() -> None:
-    async with node(HERE) as port, linked(leading_to(HERE, after=1.2), port, timeout=1.0) as link:
+    resolver = leading_to(HERE, after=2 * DEADLINE)
+    async with node(HERE) as port, linked(resolver, port, timeout=DEADLINE) as link:
         assert link.codes == []
 
 

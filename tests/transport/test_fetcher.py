@@ -13,9 +13,10 @@ from gossip.core.effects import Fetch
 from gossip.runtime.interfaces import FetchRefused
 from gossip.transport.fetcher import READ_SIZE, HttpFetcher
 from gossip.transport.resolver import Candidates, Resolver
+from tests.support.loop_clock import advance_clock
 from tests.support.ports import free_port
 from tests.support.raw_http_server import answer, chunked, chunks, http_peer, sized
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 BODY = b'{"data":{}}'
 CHUNKED = "Transfer-Encoding: chunked"
@@ -187,8 +188,11 @@ async def test_endless_body_is_aborted_at_size_limit(head: bytes, endless: bytes
 )
 async def test_fetch_timeout_closes_connection(said: bytes, endless: bytes) -> None:
     async with http_peer(said, stays=True, endless=endless) as peer:
-        fetcher = HttpFetcher(Resolver(), timeout=0.1)
-        assert await refusal(fetch(peer.port), fetcher) == "timed out"
+        fetcher = HttpFetcher(Resolver(), timeout=10 * DEADLINE)
+        refused = asyncio.create_task(refusal(fetch(peer.port), fetcher))
+        await until(lambda: peer.requests)
+        advance_clock(10 * DEADLINE)
+        assert await asyncio.wait_for(refused, DEADLINE) == "timed out"
         await asyncio.wait_for(peer.gone.wait(), 5)
 
 
@@ -228,7 +232,7 @@ async def test_parsing_many_small_chunks_yields_to_event_loop() -> None:
     async with http_peer(chunked(*pieces)) as peer:
         counting = asyncio.create_task(count())
         effect = Fetch(f"http://127.0.0.1:{peer.port}/", loopback_allowed=True, most=len(pieces))
-        assert len(await HttpFetcher(Resolver())(effect)) == len(pieces)
+        assert len(await HttpFetcher(Resolver(), timeout=DEADLINE)(effect)) == len(pieces)
         counting.cancel()
     assert turns > len(chunks(*pieces)) / READ_SIZE
 

@@ -5,18 +5,28 @@ import asyncio
 from gossip.core.effects import Fetch
 from gossip.transport.fetcher import LARGE, LARGE_AT_ONCE, SLOWEST, HttpFetcher
 from gossip.transport.resolver import Resolver
+from tests.support.loop_clock import advance_clock
 from tests.support.raw_http_server import answer, sized
 from tests.support.waiting import until
 
 
-async def test_fetch_timeout_grows_with_bytes_received() -> None:
-    part = b"x" * SLOWEST
+async def test_fetch_timeout_grows_with_bytes_received(monkeypatch) -> None:
+    # At this rate, the first part extends the timeout of 500 seconds by 1,000 seconds.
+    monkeypatch.setattr("gossip.transport.fetcher.SLOWEST", 1)
+    part = b"x" * 1_000
     head = answer(b"", f"Content-Length: {2 * len(part)}")
+
+    async def let_fetcher_run() -> None:
+        # Count iterations of the event loop, because a pause could use up a single long sleep.
+        for _ in range(20):
+            await asyncio.sleep(0.001)
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readuntil(b"\r\n\r\n")
         writer.write(head + part)
-        await asyncio.sleep(0.6)
+        await let_fetcher_run()
+        advance_clock(600)
+        await let_fetcher_run()
         writer.write(part)
         await writer.drain()
         writer.close()
@@ -25,7 +35,7 @@ async def test_fetch_timeout_grows_with_bytes_received() -> None:
     async with server:
         port = server.sockets[0].getsockname()[1]
         fetch = Fetch(f"http://127.0.0.1:{port}/gossip/state", True, 10 * SLOWEST)
-        assert await HttpFetcher(Resolver(), timeout=0.5)(fetch) == 2 * part
+        assert await HttpFetcher(Resolver(), timeout=500)(fetch) == 2 * part
 
 
 async def test_stalled_large_downloads_do_not_block_small_fetch() -> None:

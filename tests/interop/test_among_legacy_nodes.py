@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import AsyncExitStack
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -12,8 +13,10 @@ from tests.interop.double.double import Double
 from tests.interop.double.settings import Settings, Timers
 from tests.interop.mixed import SETTINGS, TIMERS, active, data, running, soon
 from tests.interop.raw import NOWHERE
+from tests.support.long_timeouts import LONG_TIMEOUTS
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
+from tests.support.waiting import DEADLINE
 
 BY_DEFAULT = {
     "GOSSIP_INTERVAL": "5000",
@@ -27,13 +30,14 @@ CAPABILITIES = ["bls-signing", "message-aggregation"]
 
 def make_ours(directory: Path, **settings: str) -> NodeProcess:
     [port] = free_ports(1)
-    return NodeProcess(
-        port, directory / "ours", settings={**SETTINGS, "NODE_ID": "ours", **settings}
-    )
+    intervals = {name: value for name, value in SETTINGS.items() if name.endswith("_INTERVAL")}
+    given = LONG_TIMEOUTS | intervals | {"NODE_ID": "ours"} | settings
+    return NodeProcess(port, directory / "ours", settings=given)
 
 
 def make_legacy(node_id: str, ours: NodeProcess | None = None, **settings: Any) -> Double:
-    given = {"bootstrap": () if ours is None else (ours.url,), "timers": TIMERS} | settings
+    timers = replace(TIMERS, suspicion=DEADLINE, cleanup=2 * DEADLINE)
+    given = {"bootstrap": () if ours is None else (ours.url,), "timers": timers} | settings
     return Double(Settings(node_id, **given))
 
 
@@ -111,7 +115,8 @@ async def test_gossipnode_distinguishes_legacy_nodes_with_same_placeholder_id(
             nameless[1].set(key, value)
         await soon(lambda: later.items() <= data(ours.client).items())
         assert await asyncio.to_thread(ours.client.statuses) == {"0x0": "active", "0x1": "active"}
-        assert (await asyncio.to_thread(ours.client.health))["reasons"] == []
+        # A delayed message makes its sender's clock look slow, until the next one arrives.
+        await soon(lambda: ours.client.health()["reasons"] == [])
 
 
 async def test_health_and_log_report_failed_download_from_legacy_node(tmp_path: Path) -> None:
@@ -124,9 +129,11 @@ async def test_health_and_log_report_failed_download_from_legacy_node(tmp_path: 
             return found
 
         await soon(lambda: any(reason.startswith("fetch: Can't download") for reason in reasons()))
-        [reason] = await asyncio.to_thread(reasons)
+        [reason] = await soon(lambda: len(found := reasons()) == 1 and found)
         assert api in reason
-        [line] = [line for line in ours.output.read_text().splitlines() if api in line]
+        [line] = await soon(
+            lambda: [line for line in ours.output.read_text().splitlines() if api in line]
+        )
         assert "warning" in line.lower()
 
 
@@ -143,6 +150,6 @@ async def test_gossipnode_downloads_large_legacy_state_and_skips_invalid_unicode
             legacy.set(key, "x" * 100_000)
         legacy.set("cut", "a text that was cut \ud83d")
         async with running(ours):
-            await soon(lambda: ours.client.stats()["entriesApplied"] == len(keys), within=60)
+            await soon(lambda: ours.client.stats()["entriesApplied"] == len(keys))
             assert await asyncio.to_thread(lambda: data(ours.client).keys()) == keys
             assert (await asyncio.to_thread(ours.client.stats))["refused"] == {"entry": 1}

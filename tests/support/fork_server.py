@@ -12,6 +12,8 @@ import subprocess
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from importlib import import_module
+from importlib.util import find_spec
 from multiprocessing import active_children, forkserver, get_context
 from multiprocessing.reduction import DupFd
 from pathlib import Path
@@ -172,6 +174,10 @@ def _run(
     sys.argv = arguments
     own = str(Path(kind).absolute().parent) if named is kind else cwd
     sys.path[:1] = [own, *filter(None, env.get("PYTHONPATH", "").split(":"))]
+    # Import `sitecustomize` from the new path, as a new interpreter would.
+    sys.modules.pop("sitecustomize", None)
+    if find_spec("sitecustomize"):
+        import_module("sitecustomize")
     try:
         match kind:
             case "-c":

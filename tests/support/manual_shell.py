@@ -19,7 +19,7 @@ from tests.support.child_process import (
 from tests.support.manual import Command, commands, printed_lines
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 ELSEWHERE = re.compile(
     r"""
@@ -99,7 +99,7 @@ class ManualShell(ExitStack):
         redirections = f"< /dev/null > {to_output} 2>{'&1' if errors else to_error}"
         line = f"eval {shlex.quote(text)} {redirections}; echo $? > {to_code}"
         print(line, file=self._bash.stdin, flush=True)
-        status = int(eventually(code.read_text, within=180))
+        status = int(eventually(code.read_text, within=2 * DEADLINE))
         printed = JOB_NOTICE.sub("", output.read_text())
         return CompletedProcess(text, status, printed, error.read_text())
 
@@ -167,7 +167,7 @@ class CheckoutShell(ManualShell):
             self.start(f"{data_dir} {command.text}")
         else:
             self.execute(f"export {data_dir}")
-            self.run(command._replace(shown=command.shown or "…"), within=30)
+            self.run(command._replace(shown=command.shown or "…"), within=DEADLINE)
 
     def start_two_nodes(self) -> None:
         """Start the cluster of the quick start."""

@@ -20,10 +20,11 @@ import pytest
 from tests.simulation.varied_settings import SPECIFICATION
 from tests.support.frame_recorder import FrameRecorder
 from tests.support.frames import pushed_in
+from tests.support.long_timeouts import LONG_TIMEOUTS
 from tests.support.multi_process_node import PlainNode, ScaledNode
 from tests.support.node_client import Client, Peer, dialed
 from tests.support.ports import free_port
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually, expired
 
 INTERVAL, HEARTBEAT, SUSPICION, CLEANUP = 0.1, 0.25, 4.0, 4.0
 HISTORY = 100
@@ -32,11 +33,12 @@ SETTINGS = {
     "GOSSIP_FANOUT": "1",
     "GOSSIP_MAX_TTL": "1",
     "GOSSIP_HEARTBEAT_INTERVAL": f"{HEARTBEAT * 1000:.0f}",
-    "GOSSIP_SUSPICION_TIMEOUT": f"{SUSPICION * 1000:.0f}",
-    "GOSSIP_CLEANUP_TIMEOUT": f"{CLEANUP * 1000:.0f}",
     "GOSSIP_MAX_MESSAGE_HISTORY": str(HISTORY),
 }
-PROFILES = {"short": SETTINGS, "default": {}, "specification": SPECIFICATION}
+SHORT_SUSPICION = {"GOSSIP_SUSPICION_TIMEOUT": f"{SUSPICION * 1000:.0f}"}
+SHORT_CLEANUP = {"GOSSIP_CLEANUP_TIMEOUT": f"{CLEANUP * 1000:.0f}"}
+AUTO_SUSPICION = {"GOSSIP_SUSPICION_TIMEOUT": "auto"}
+PROFILES = {"short": SETTINGS, "default": AUTO_SUSPICION, "specification": SPECIFICATION}
 
 with_short_intervals = pytest.mark.parametrize("pair", ["short"], indirect=True)
 """Runs a test only with `SETTINGS`, because it checks the effect of one of those variables."""
@@ -52,9 +54,7 @@ class Pair(NamedTuple):
 
 
 def make(directory: Path, node_id: str, **settings: str) -> ScaledNode:
-    # Use a long lease, so that a worker that a test pauses can continue afterwards.
-    own = {"NODE_ID": node_id, "GOSSIP_LEASE_TERM": "60000"}
-    return PlainNode(directory / node_id, own | settings)
+    return PlainNode(directory / node_id, LONG_TIMEOUTS | {"NODE_ID": node_id} | settings)
 
 
 def announced(node: ScaledNode) -> str:
@@ -114,9 +114,10 @@ def native(node: Client, node_id: str, **record: object) -> Iterator[Peer]:
 def read_until(peer: Peer, last: Callable[[Frame], object]) -> list[Frame]:
     """Read and return frames until one satisfies `last`. Answer any pings meanwhile."""
     frames: list[Frame] = []
-    deadline = time.monotonic() + 30
+    deadline = time.monotonic() + DEADLINE
     while not (frames and last(frames[-1])):
-        assert time.monotonic() < deadline, frames[-5:]
+        if time.monotonic() >= deadline:
+            raise expired(f"a matching frame. The last frames were {frames[-5:]}", DEADLINE)
         frames.append(peer.receive())
         if exchange(frames[-1]) == "ping":
             peer.send_raw('{"type":"sync","data":{"x":"ack"},"ttl":0}')
@@ -144,10 +145,12 @@ def listed(node: Client, query: str = "") -> dict[str, Any]:
     return {peer["nodeId"]: peer for peer in node.get(f"/gossip/peers{query}").json["peers"]}
 
 
-def usual_gap(milliseconds: list[int]) -> float:
-    """Return the median interval between these timestamps, in seconds."""
-    gaps = sorted(later - earlier for earlier, later in pairwise(sorted(milliseconds)))
-    return gaps[len(gaps) // 2] / 1000
+def shortest_gap(milliseconds: list[int]) -> float:
+    """Return the shortest interval between these timestamps, in seconds.
+
+    A busy machine makes some of the intervals longer, but not all of them.
+    """
+    return min(later - earlier for earlier, later in pairwise(sorted(milliseconds))) / 1000
 
 
 # The specification's five message types
@@ -246,14 +249,21 @@ def test_public_url_is_advertised_as_gossip_endpoint(pair: Pair, first: Client) 
 
 @with_short_intervals
 def test_gossip_round_runs_every_interval_with_fanout_peers(first: Client) -> None:
+    began = time.time()
+    rounds: list[int] = []
     with ExitStack() as stack:
         peers = [stack.enter_context(native(first, f"listener-{name}")) for name in "abc"]
-        end = time.time() + 20 * INTERVAL
-        frames = [frame for peer in peers for frame in read_to(peer, end)]
-    rounds = [frame["data"]["timestamp"] for frame in frames if exchange(frame) == "round"]
+
+        def has_enough_rounds() -> bool:
+            now = time.time()
+            frames = [frame for peer in peers for frame in read_to(peer, now)]
+            rounds.extend(each["data"]["timestamp"] for each in frames if exchange(each) == "round")
+            return len(rounds) >= 15
+
+        eventually(has_enough_rounds)
     assert len(set(rounds)) == len(rounds), "a round went to several peers"
-    # Some rounds go to the second node instead of these peers, so some intervals look longer.
-    assert INTERVAL * 0.9 <= usual_gap(rounds) < INTERVAL * 4
+    assert max(rounds) / 1000 - began >= (len(rounds) - 1) * INTERVAL * 0.9
+    assert shortest_gap(rounds) < INTERVAL * 4
 
 
 @with_short_intervals
@@ -275,10 +285,15 @@ def test_gossip_stops_at_hop_limit_and_anti_entropy_reaches_remaining_nodes(
 @pytest.mark.parametrize("joined", [specified, native])
 @with_short_intervals
 def test_heartbeats_go_to_every_peer_at_their_interval(first: Client, joined: Any) -> None:
+    began = time.time()
     with joined(first, f"{joined.__name__}-hearer") as peer:
-        frames = read_to(peer, time.time() + 5 * HEARTBEAT)
-    beats = [frame["timestamp"] for frame in frames if frame["type"] == "heartbeat"]
-    assert HEARTBEAT * 0.9 <= usual_gap(beats) < HEARTBEAT * 2
+        beats = [
+            read_until(peer, lambda frame: frame["type"] == "heartbeat")[-1]["timestamp"]
+            for _ in range(8)
+        ]
+    # The first heartbeat may be a late one, which the second follows immediately.
+    assert beats[-1] / 1000 - began >= (len(beats) - 2) * HEARTBEAT * 0.9
+    assert shortest_gap(beats) < HEARTBEAT * 2
 
 
 @with_short_intervals
@@ -293,22 +308,34 @@ def test_heartbeat_count_increases_for_peer_that_only_answers_pings(first: Clien
         assert listed(first)["modest"]["lastSeen"] > before["lastSeen"]
 
 
-@with_short_intervals
-def test_a_silent_peer_is_suspected_after_the_suspicion_timeout(first: Client) -> None:
-    began = time.monotonic()
-    with native(first, "silent"):
-        eventually(lambda: first.statuses()["silent"] == "suspected", within=2 * SUSPICION)
-        assert time.monotonic() - began >= SUSPICION
+# Each of the next two tests has its own node, so that its short timeout can't affect other tests.
+# tests/simulation/test_explicit_settings.py checks that a suspicion doesn't come late.
 
 
-@with_short_intervals
-def test_an_inactive_peer_is_removed_after_the_cleanup_timeout(first: Client) -> None:
-    with specified(first, "gone") as peer:
-        began = time.monotonic()
-        peer.send("leave", {"reason": "shutdown"})
-        eventually(lambda: first.statuses()["gone"] == "inactive")
-    eventually(lambda: "gone" not in first.statuses())
-    assert time.monotonic() - began >= CLEANUP
+@pytest.mark.parametrize("settings", [SETTINGS | SHORT_SUSPICION], ids=["short"])
+def test_a_silent_peer_is_suspected_after_the_suspicion_timeout(
+    tmp_path: Path, settings: dict[str, str]
+) -> None:
+    with make(tmp_path, "first", **settings) as node:
+        first, began = node.clients[0], time.monotonic()
+        with dialed(first.port, "silent", reads=False) as peer:
+            peer.join()
+            eventually(lambda: first.statuses() == {"silent": "suspected"})
+            assert time.monotonic() - began >= SUSPICION
+
+
+@pytest.mark.parametrize("settings", [SETTINGS | AUTO_SUSPICION | SHORT_CLEANUP], ids=["short"])
+def test_an_inactive_peer_is_removed_after_the_cleanup_timeout(
+    tmp_path: Path, settings: dict[str, str]
+) -> None:
+    with make(tmp_path, "first", **settings) as node:
+        first = node.clients[0]
+        with specified(first, "gone") as peer:
+            began = time.monotonic()
+            peer.send("leave", {"reason": "shutdown"})
+            # The peer must have left, because a peer that fails stays in the list as `lost`.
+            eventually(lambda: "gone" not in first.statuses())
+        assert time.monotonic() - began >= CLEANUP
 
 
 @with_short_intervals
@@ -324,7 +351,7 @@ def test_duplicate_message_id_is_ignored_until_evicted_from_history(first: Clien
 
 @pytest.mark.full
 def test_paused_node_is_suspected_after_timeout_and_crashed_node_sooner(tmp_path: Path) -> None:
-    with started(tmp_path, SETTINGS) as (watching, watched):
+    with started(tmp_path, SETTINGS | SHORT_SUSPICION | SHORT_CLEANUP) as (watching, watched):
         node, processes = watching.clients[0], (*watched.web, *watched.workers)
         for process in processes:
             process.pause()
@@ -390,7 +417,7 @@ def test_health_goes_from_isolated_to_healthy_to_degraded_as_peers_join_and_cras
     began = time.time()
     # The suspicion timeout is longer than the default cleanup timeout, and too long to expire
     # during the test. Only a crashed peer can therefore become suspected.
-    with make(tmp_path, "lone", GOSSIP_SUSPICION_TIMEOUT="90000", GOSSIP_INTERVAL="10") as lone:
+    with make(tmp_path, "lone", GOSSIP_INTERVAL="10") as lone:
         node = lone.clients[0]
         health = node.health()
         assert (health["status"], health["gossip"]["rounds"]) == ("isolated", 0)

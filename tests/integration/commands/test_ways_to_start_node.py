@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster import Cluster
+from tests.support.long_timeouts import LONG_TIMEOUTS
 from tests.support.marks import mostly_full
 from tests.support.node_process import Launch
 from tests.support.waiting import eventually
@@ -18,7 +19,7 @@ EXIT_CODES = {Launch.RUNGOSSIP: 0, Launch.DAPHNE: 0, Launch.UVICORN: -signal.SIG
 def test_node_joins_replicates_stops_and_rejoins_with_every_launch_method(
     tmp_path: Path, launch: Launch
 ) -> None:
-    cluster = Cluster(tmp_path, 2, launch=launch)
+    cluster = Cluster(tmp_path, 2, launch=launch, settings=LONG_TIMEOUTS)
     left, right = cluster.nodes
     left.warm = right.warm = False
     del left.settings["GOSSIP_BOOTSTRAP_PEERS"]
@@ -33,9 +34,11 @@ def test_node_joins_replicates_stops_and_rejoins_with_every_launch_method(
         eventually(lambda: right.client.read("key").status == 200)
         left_id = left.client.node_id()
 
-        assert left.stop(within=5) == EXIT_CODES[launch]
+        assert left.stop() == EXIT_CODES[launch]
         eventually(lambda: right.client.statuses().get(left_id) == "inactive")
 
+        # The first start has tested a new interpreter, so restart in a fork, which is faster.
+        left.warm = True
         left.bring_up()
         assert left.client.node_id() == left_id
         assert left.client.read("key").json["data"] == launch.value

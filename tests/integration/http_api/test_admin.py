@@ -7,8 +7,19 @@ import pytest
 
 from tests.support.admin_browser import NAME, PASSWORD, Browser, make_user
 from tests.support.cluster import Cluster
-from tests.support.node_process import NodeProcess
+from tests.support.long_timeouts import LONG_TIMEOUTS
+from tests.support.node_process import Launch, NodeProcess
 from tests.support.waiting import eventually
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """Give the `cluster` fixture long timeouts, so that only a killed member is suspected."""
+    settings = LONG_TIMEOUTS | {"GOSSIP_INTERVAL": "500"}
+    cluster = Cluster(tmp_path_factory.mktemp("shared"), 3, settings=settings)
+    cluster.nodes[-1].launch = Launch.DAPHNE
+    with cluster:
+        yield cluster
 
 
 @pytest.fixture(scope="module")

@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.admin_browser import NAME, PASSWORD, Browser
-from tests.support.child_process import BackgroundProcess, checkout_environment, run_python
+from tests.support.child_process import BackgroundProcess, clean_environment, run_python
+from tests.support.long_timeouts import LONG_TIMEOUTS
 from tests.support.manual import code_blocks, named_python_files, text_of
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
@@ -31,8 +32,8 @@ class NewProject:
         self.directory, self.port, self.text = directory, free_port(), text_of(page)
         # The default data directory depends on the port. Set `PORT` so that the shell uses the same
         # directory as `runserver`. Readers don't need to, because both default to 8000.
-        self.environment = checkout_environment(
-            PORT=str(self.port), DJANGO_SETTINGS_MODULE="shop.settings"
+        self.environment = clean_environment(
+            PORT=str(self.port), DJANGO_SETTINGS_MODULE="shop.settings", **LONG_TIMEOUTS
         )
         run_python("-m", "django", "startproject", "shop", directory)
         for name, block in named_python_files(self.text):

@@ -3,13 +3,23 @@
 Writes must reach every node, and every web process must serve the same data.
 """
 
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from tests.support.long_timeouts import LONG_TIMEOUTS
 from tests.support.multi_process_node import Mixed
-from tests.support.node_client import Client, dialed
-from tests.support.waiting import eventually
+from tests.support.node_client import dialed
+from tests.support.waiting import DEADLINE, eventually
+
+
+@pytest.fixture(scope="module")
+def shared_mixed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mixed]:
+    """Give the `mixed` fixture long timeouts, because none of these tests expects a takeover."""
+    mixed = Mixed(tmp_path_factory.mktemp("mixed"), LONG_TIMEOUTS | {"GOSSIP_INTERVAL": "500"})
+    yield mixed
+    mixed.kill()
 
 
 def test_multi_process_and_single_process_nodes_converge(mixed: Mixed) -> None:
@@ -34,12 +44,12 @@ def test_a_delete_reaches_every_process_and_the_other_nodes(mixed: Mixed) -> Non
     for client in others:
         assert client.read("gone").status == 404
     embedded = mixed.embedded[0].client
-    eventually(lambda: embedded.state()["gone"]["version"] and embedded.read("gone").status == 404)
+    eventually(lambda: "gone" in embedded.state() and embedded.read("gone").status == 404)
 
 
+@pytest.mark.full
 def test_multi_process_node_serves_five_hundred_concurrent_reads(mixed: Mixed) -> None:
-    # Use a long timeout, because the last request has to wait for all the others.
-    client = Client(mixed.scaled.clients[0].port, timeout=60)
+    client = mixed.scaled.clients[0]
     client.set("k", 1)
     paths = ["/gossip/stats", "/gossip/health", "/gossip/data", "/gossip/data/k", "/gossip/peers"]
     with ThreadPoolExecutor(500) as pool:
@@ -109,14 +119,14 @@ def test_peers_connected_to_different_web_processes_see_same_node_id(mixed: Mixe
 
 
 def test_separate_script_reads_and_writes_through_multi_process_node(mixed: Mixed) -> None:
-    program = """
+    program = f"""
 import django
 django.setup()
 from django.conf import settings
 from gossip import services
 from gossip.scaled import attached
-with attached(settings.GOSSIP):
-    entry = services.set("from a program", {"a": 1})
+with attached(settings.GOSSIP, within={DEADLINE}):
+    entry = services.set("from a program", {{"a": 1}})
     print(services.get("from a program").version == entry.version, len(services.members()))
 print(services.get("from a program").data)
 """

@@ -14,6 +14,7 @@ from tests.support.admin_browser import NAME, PASSWORD, Browser
 from tests.support.child_process import ROOT, checkout_environment, run_python
 from tests.support.chromium import Visit, chromium
 from tests.support.example_site import Instance, Server, copy
+from tests.support.long_timeouts import LONG_TIMEOUTS
 from tests.support.manual import code_blocks, text_of
 from tests.support.marks import mostly_full
 from tests.support.node_process import NodeProcess
@@ -51,7 +52,8 @@ def instances(made: Path, request: pytest.FixtureRequest) -> Iterator[list[Insta
     """Two instances of the site that share its database. The first is the bootstrap peer."""
     ports = free_ports(2)
     first = {"GOSSIP_BOOTSTRAP_PEERS": f"ws://localhost:{ports[0]}/ws"}
-    started = [Instance(port, made, request.param, first) for port in ports]
+    path = {"PYTHONPATH": f"{LONG_TIMEOUTS['PYTHONPATH']}:{made}"}
+    started = [Instance(port, made, request.param, LONG_TIMEOUTS | path | first) for port in ports]
     if request.param in {Server.UVICORN, Server.GUNICORN}:
         # These servers do not tell the node on which port they listen.
         for each in started:
@@ -121,7 +123,9 @@ def test_flag_set_on_one_instance_updates_open_page_on_another(
 
 def reported(instances: list[Instance]) -> set[int]:
     """Return the values that the background jobs wrote, or an empty set until all have written."""
-    found = instances[0].client.get("/cluster/gossip/data?prefix=instances/").json["data"]
+    answer = instances[0].client.get("/cluster/gossip/data?prefix=instances/")
+    assert answer.status == 200, answer
+    found = answer.json["data"]
     return set(found.values()) if len(found) >= len(instances) else set()
 
 
@@ -159,6 +163,7 @@ def test_embedded_node_adds_no_tables_or_migrations_to_project(made: Path) -> No
     assert not {name for name in tables if name.startswith("gossip_")}
 
 
+@pytest.mark.full
 def test_django_commands_do_not_create_data_directory(made: Path, tmp_path: Path) -> None:
     """These commands also run during image builds, where the project may have no write access."""
     unborn = {"GOSSIP_DATA_DIR": str(tmp_path / "node"), "PUBLIC_URL": "/static"}

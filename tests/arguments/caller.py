@@ -2,9 +2,10 @@
 
 This runs as a separate process, because `gossip.services` uses an in-memory node under pytest:
 
-    python -m tests.arguments.caller LAYOUT PEER_URL
+    python -m tests.arguments.caller LAYOUT PEER_URL [SAMPLE_SIZE]
 
-The node is `inside` this process, `beside` it in another process, or in `memory`.
+The node is `inside` this process, `beside` it in another process, or in `memory`. With a sample
+size, only that many parameters are checked in each family of functions, such as `cache`.
 """
 
 import asyncio
@@ -15,7 +16,8 @@ import sys
 import threading
 from collections.abc import AsyncIterator, Awaitable, Iterator
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, suppress
-from itertools import count, takewhile
+from itertools import count, groupby, takewhile
+from random import Random
 
 import django
 import uvicorn
@@ -26,8 +28,8 @@ from gossip.testing import memory_node
 from gossipnode import client
 from tests.arguments import public_functions
 from tests.arguments.generated import ABSURD, COMMON_MISTAKES, STRING_SUBCLASSES, places
-from tests.arguments.public_functions import Synced
-from tests.support.waiting import eventually
+from tests.arguments.public_functions import PEER, Synced
+from tests.support.waiting import DEADLINE, eventually
 
 OURS = (services.GossipError, client.ClientError)
 NODE_BLAMED = (
@@ -53,20 +55,19 @@ class Caller:
         self.folders = (f"folder-{number}/" for number in count())
         self.calls = 0
 
-    def check(self, function):
-        """Yield a description of each call of `function` that breaks a rule."""
-        for parameter in (each.name for each in function.parameters):
-            valid = function.arguments("", parameter)[parameter]
-            for at, (name, part, _) in enumerate(places(valid, parameter)):
-                where = function, parameter, at
-                problems = [
-                    *(self.check_subclasses(where) if type(part) is str and part else ()),
-                    *(self.check_mistakes(where, name) if type(part) in (int, float) else ()),
-                    # Don't vary the URL, because the client would look up whatever host it names.
-                    *(self.check_absurd(where) if parameter != "url" else ()),
-                ]
-                for problem in problems:
-                    yield f"{function.family}.{function.name}, {part!r} in {parameter}: {problem}"
+    def check(self, function, parameter):
+        """Yield a description of each value of `parameter` with which `function` breaks a rule."""
+        valid = function.arguments("", parameter)[parameter]
+        for at, (name, part, _) in enumerate(places(valid, parameter)):
+            where = function, parameter, at
+            problems = [
+                *(self.check_subclasses(where) if type(part) is str and part else ()),
+                *(self.check_mistakes(where, name) if type(part) in (int, float) else ()),
+                # Don't vary the URL, because the client would look up whatever host it names.
+                *(self.check_absurd(where) if parameter != "url" else ()),
+            ]
+            for problem in problems:
+                yield f"{function.family}.{function.name}, {part!r} in {parameter}: {problem}"
 
     def check_subclasses(self, where):
         function, parameter, _ = where
@@ -174,19 +175,30 @@ async def _use_async(function, result):
         return items
 
 
-def listen_on_peer(peer_url):
-    stream = client.Client(peer_url).listen()
+def listen_on_peer(peer):
+    stream = peer.listen()
 
     def heard():
-        # Messages from one node arrive in order, so this one arrives after the others.
-        services.send("end", 0)
-        messages = takewhile(lambda message: message.topic != "end", stream)
+        # Broadcasts arrive in order, and so do the messages to one node, but one kind can overtake
+        # the other. Mark the end of both kinds, and list them separately.
+        services.send_many([services.Outgoing("end", 0), services.Outgoing("end", 0, PEER)])
+        messages = []
+        for _ in range(2):
+            messages += takewhile(lambda message: message.topic != "end", stream)
+        messages.sort(key=lambda message: bool(message.to))
         return [(message.topic, message.value, message.to) for message in messages]
 
     return heard
 
 
-def main(layout, peer_url):
+def parameters_to_check(functions, sample_size):
+    """Yield each `(function, parameter)`, or a seeded sample from each family of functions."""
+    for _, family in groupby(functions, lambda function: function.family):
+        pairs = [(function, each.name) for function in family for each in function.parameters]
+        yield from Random(1).sample(pairs, sample_size) if 0 < sample_size < len(pairs) else pairs
+
+
+def main(layout, peer_url, sample_size=0):
     settings.CONSTANCE_CONFIG = {"GREETING": ("Hello", "")}
     django.setup()
     if layout == "memory":
@@ -199,14 +211,17 @@ def main(layout, peer_url):
             config = uvicorn.Config("gossipnode.asgi:application", port=port, access_log=False)
             threading.Thread(target=uvicorn.Server(config).run, daemon=True).start()
             functions += public_functions.of_clients(f"http://127.0.0.1:{port}")
-        peer = client.Client(peer_url)
-        eventually(lambda: peer.members("active"))
+        peer = client.Client(peer_url, timeout=DEADLINE)
+        # Each observation includes the member list, so wait until both nodes know each other. The
+        # peer's list also contains the peer itself.
+        eventually(lambda: len(peer.members("active")) == 2)
         eventually(lambda: services.ready().ready)
-        caller = Caller(listen_on_peer(peer_url))
-    for function in functions:
+        eventually(lambda: services.members(tag=["role=peer"]))
+        caller = Caller(listen_on_peer(peer))
+    for function, parameter in parameters_to_check(functions, int(sample_size)):
         # If a call hangs, the last of these lines shows the function.
-        print(function.family, function.name, file=sys.stderr, flush=True)
-        for problem in caller.check(function):
+        print(function.family, function.name, parameter, file=sys.stderr, flush=True)
+        for problem in caller.check(function, parameter):
             print(ascii(problem), flush=True)
     print(f"{caller.calls} calls", flush=True)
     services.set("last", 1, copies=1 if layout == "memory" else 2)

@@ -17,6 +17,7 @@ from gossip.cache import GossipCache
 from gossip.constance import GossipBackend
 from gossip.templatetags.gossip import register
 from gossipnode import client
+from tests.support.waiting import DEADLINE
 
 PEER = "peer"
 SETTING = "GREETING"
@@ -70,8 +71,8 @@ def of_clients(url):
     return [
         _function("client", "Client", client.Client, use_client),
         _function("client", "AsyncClient", client.AsyncClient, use_async_client),
-        *_methods("client", client.Client(url)),
-        *_methods("client.async", client.AsyncClient(url)),
+        *_methods("client", client.Client(url, timeout=DEADLINE)),
+        *_methods("client.async", client.AsyncClient(url, timeout=DEADLINE)),
     ]
 
 

@@ -217,6 +217,7 @@ def test_node_in_large_full_mesh_detects_own_isolation_promptly() -> None:
     assert prove(1, "", fault="one-for-minutes", nodes=40, profile="default").outcome == RIGHT
 
 
+@pytest.mark.full
 def test_two_nodes_partitioned_from_large_cluster_report_minority() -> None:
     cluster = crowd(60, seconds=3)
     pair = max(cluster.links())

@@ -18,7 +18,7 @@ from tests.support.marks import mostly_full
 SEEDS = range(1, 31)
 
 
-@pytest.mark.parametrize("seed", mostly_full(SEEDS, quick=4))
+@pytest.mark.parametrize("seed", mostly_full(SEEDS, quick=2))
 def test_random_fault_scenario_passes_consistency_checker(seed: int) -> None:
     ledger = troubles(seed).run().world.ledger
     # Require some acknowledged writes, because a cluster that rejects them all would also pass.

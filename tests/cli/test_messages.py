@@ -9,6 +9,7 @@ from tests.support.child_process import Process
 from tests.support.cli_process import Ended, Script
 from tests.support.node_process import NodeProcess
 from tests.support.shared_node import url
+from tests.support.waiting import DEADLINE
 
 
 @contextmanager
@@ -50,7 +51,7 @@ def test_listen_prints_each_message_in_one_line(script: Script, node: NodeProces
     with listening(script, "print/", "--once") as process:
         assert script("send", "print/a", given="two\nlines\x1b") == Ended(0, "")
         line = f"{node.client.node_id()}\tprint/a\ttwo\\u000alines\\u001b\n"
-        assert (process.communicate(timeout=30)[0], process.returncode) == (line, 0)
+        assert (process.communicate(timeout=DEADLINE)[0], process.returncode) == (line, 0)
 
 
 def test_listen_exec_replies_with_program_output_without_shell_expansion(

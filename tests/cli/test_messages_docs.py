@@ -17,7 +17,7 @@ from tests.support.manual import code_blocks, commands, text_of
 from tests.support.manual_shell import ManualShell, run_python_example
 from tests.support.node_process import NodeProcess
 from tests.support.shared_node import url
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full
 
@@ -77,7 +77,7 @@ def test_signing_example_collects_three_signatures_despite_dead_and_faulty_signe
         dead.kill()
 
         collect = start(asker, COLLECTOR, "block 17")
-        output, errors = collect.communicate(timeout=30)
+        output, errors = collect.communicate(timeout=DEADLINE)
         assert collect.returncode == 0, errors
         signatures = dict(line.split() for line in output.splitlines())
         assert signatures.keys() == set(ids[1:4])
@@ -90,4 +90,4 @@ def test_signing_example_collects_three_signatures_despite_dead_and_faulty_signe
         signers[3].kill()
         collect = start(asker, COLLECTOR.replace("wait=5", "wait=2"), "block 18")
         refusal = f"ignoring {ids[0]}\nonly 2 of 3 signatures\n"
-        assert collect.communicate(timeout=30) == ("", refusal)
+        assert collect.communicate(timeout=DEADLINE) == ("", refusal)

@@ -21,6 +21,7 @@ from tests.support.child_process import clean_environment, run_python
 from tests.support.closed_port import CLOSED
 from tests.support.node_process import NodeProcess
 from tests.support.shared_node import url
+from tests.support.waiting import DEADLINE
 
 
 @pytest.mark.parametrize(
@@ -129,11 +130,16 @@ def test_invalid_key_value_or_ttl_raises_bad_request_with_reason(client: Client)
         client.set("bad", 1, ttl=-1)
 
 
-def test_wait_returns_existing_value_or_times_out(client: Client) -> None:
+def test_wait_returns_existing_value_or_times_out(
+    client: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
     with pytest.raises(WaitTimeout, match="'late'"):
         client.wait("late", within=0.2)
     present = client.set("present", 1)
-    assert client.wait("present") == client.wait("present", within=0) == present
+    with monkeypatch.context() as patch:
+        # With `within=0`, this is all the time that the node has to respond.
+        patch.setattr("gossipnode.client.watch.DEADLINE_SLACK", DEADLINE)
+        assert client.wait("present") == client.wait("present", within=0) == present
     with pytest.raises(WaitTimeout):
         client.wait("present", newer_than=present.version, within=0.2)
 

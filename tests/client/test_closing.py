@@ -103,7 +103,7 @@ async def outcome_of_closing(client, begin, is_blocked):
         threading.Thread(target=consume, daemon=True).start()
     else:
         task = asyncio.create_task(consume_async())
-    await until(is_blocked, 10)
+    await until(is_blocked)
     assert not outcome
     if isinstance(client, Client):
         client.close()

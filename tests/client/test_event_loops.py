@@ -10,7 +10,7 @@ from asgiref.sync import async_to_sync
 
 from gossipnode.client import AsyncClient, BadRequest
 from tests.support.shared_node import url
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 
 def open_descriptors():
@@ -57,9 +57,9 @@ def test_close_ends_watch_in_loop_of_another_thread(node):
 
     thread = threading.Thread(target=lambda: asyncio.run(watch()), daemon=True)
     thread.start()
-    assert synced.wait(30)
+    assert synced.wait(DEADLINE)
     asyncio.run(client.close())
-    assert ended.wait(10)
+    assert ended.wait(DEADLINE)
     thread.join()
 
 
@@ -74,7 +74,7 @@ def test_close_reaches_loop_that_is_not_running(node):
 async def test_client_that_is_dropped_closes_sockets(node):
     before = open_descriptors()
     await AsyncClient(url(node)).get("missing")
-    await until(lambda: open_descriptors() <= before, 10)
+    await until(lambda: open_descriptors() <= before)
     assert open_descriptors() <= before
 
 

@@ -6,13 +6,13 @@ from itertools import count
 
 import pytest
 
-from gossipnode.client import AnswerLost, Client, Unreachable, Write, retry
+from gossipnode.client import AnswerLost, Client, Unreachable, Write
 from gossipnode.client import watch as following
 from tests.client.conftest import Connect, Waited
 from tests.support.closed_port import CLOSED
 from tests.support.cluster import Cluster
 from tests.support.shared_node import url
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 DEAD = f"http://127.0.0.1:{CLOSED}"
 
@@ -21,12 +21,6 @@ DEAD = f"http://127.0.0.1:{CLOSED}"
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     with Cluster(tmp_path_factory.mktemp("several"), 3) as nodes:
         yield nodes
-
-
-@pytest.fixture(autouse=True)
-def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(retry, "FAILOVER_TIMEOUT", 0.5)
-    monkeypatch.setattr(following, "SHORT_IDLE_TIMEOUT", 0.5)
 
 
 @pytest.mark.full
@@ -64,7 +58,11 @@ def test_reads_and_watches_continue_while_each_node_is_frozen_or_killed(
         client.close()
 
 
-def test_only_unconditional_writes_fail_over(connect: Connect, cluster: Cluster) -> None:
+def test_only_unconditional_writes_fail_over(
+    connect: Connect, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # With `within=0`, this is all the time that the node has to respond.
+    monkeypatch.setattr(following, "DEADLINE_SLACK", DEADLINE)
     client = connect([DEAD, url(cluster.nodes[0])], retries=0)
     version = client.set("turning", 1).version
     assert client.wait("turning", within=0).version == version
@@ -83,7 +81,7 @@ def test_write_to_frozen_node_is_not_retried_and_next_write_fails_over(
     cluster: Cluster,
 ) -> None:
     first, second, _ = cluster
-    with Client([url(first), url(second)], timeout=1) as client, first.paused():
+    with Client([url(first), url(second)], timeout=5) as client, first.paused():
         with pytest.raises(AnswerLost):
             client.set("lost", 1)
         client.set("next", 1)

@@ -4,6 +4,7 @@ import pytest
 
 from tests.support.child_process import run_python
 from tests.support.node_process import NodeProcess
+from tests.support.waiting import DEADLINE
 
 PROGRAM = """
 import asyncio, os, sys, traceback
@@ -55,6 +56,6 @@ def test_forked_children_do_not_use_or_close_parent_connections(
     # Use an IP address. asyncio would resolve a host name in a thread, and Python 3.12 warns when a
     # process with threads forks.
     url = f"http://127.0.0.1:{node.port}"
-    done = run_python("-c", PROGRAM, kind, url, timeout=30, status=None)
+    done = run_python("-c", PROGRAM, kind, url, timeout=DEADLINE, status=None)
     # An empty stderr shows that the watch stayed connected, because reconnecting logs a warning.
     assert (done.stdout, done.stderr) == ("seen by both 3\n", "")

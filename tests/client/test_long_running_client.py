@@ -21,7 +21,7 @@ from tests.support.network_fault_proxy import Network
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port, free_ports
 from tests.support.shared_node import url
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full
 
@@ -49,7 +49,7 @@ class Service:
 
     def wait_for_end(self) -> None:
         for thread in self.threads:
-            thread.join(30)
+            thread.join(DEADLINE)
             assert not thread.is_alive()
 
     def _watch(self) -> None:

@@ -12,7 +12,6 @@ from gossipnode.client import (
     MemberMissing,
     Message,
     Unreachable,
-    listen,
 )
 from tests.client.conftest import Connect, Waited
 from tests.support.closed_port import CLOSED
@@ -118,15 +117,14 @@ def test_invalid_message_query_or_tag_raises_immediately(
 
 
 def test_listener_fails_over_from_frozen_node_but_sender_does_not_resend_message(
-    cluster: Cluster, connect: Connect, monkeypatch: pytest.MonkeyPatch
+    cluster: Cluster, connect: Connect
 ) -> None:
-    monkeypatch.setattr(listen, "SHORT_IDLE_TIMEOUT", 0.5)
     frozen, well = cluster
     urls = list(map(url, cluster))
     moving, witness = connect(urls).listen("frozen"), connect(urls[1]).listen("frozen")
     with frozen.paused():
         with pytest.raises(AnswerLost, match="the message may have been sent"):
-            connect(urls, timeout=0.3).send("frozen", "once")
+            connect(urls, timeout=3).send("frozen", "once")
         assert next(moving) == Gap()
         connect(urls[1]).send("frozen", "next")
         assert next(moving) == next(witness) == Message(well.client.node_id(), "frozen", "next")

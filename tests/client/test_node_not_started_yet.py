@@ -14,7 +14,7 @@ from tests.support.closed_port import CLOSED
 from tests.support.node_process import NodeProcess, started
 from tests.support.ports import free_port
 from tests.support.shared_node import url
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 STREAMS: dict[str, Callable[[Client], object]] = {
     "watch": lambda client: next(client.watch("k", current=True)),
@@ -36,7 +36,7 @@ def test_streams_wait_for_node_to_open_port(
         eventually(lambda: caplog.text.count("for the node to start") == len(STREAMS))
         with node:
             node.client.set("k", 1)
-            assert all(each.result(30) for each in begun)
+            assert all(each.result(DEADLINE) for each in begun)
     assert caplog.text.count("for the node to start") == len(STREAMS)
 
 
@@ -65,7 +65,7 @@ def test_on_synced_waits_until_new_node_has_caught_up(
         with old:
             eventually(lambda: seen == [1, "synced"])
             new.client.set("k", 2)
-            thread.join(30)
+            thread.join(DEADLINE)
 
 
 @pytest.mark.parametrize("seconds", [0, 0.3])

@@ -10,6 +10,7 @@ import pytest
 
 from gossipnode.client.address import options
 from tests.support.child_process import clean_environment, run_python
+from tests.support.waiting import DEADLINE
 
 PROXY = "http://proxy.example:3128"
 
@@ -117,6 +118,8 @@ def test_command_does_not_send_token_to_bypassed_proxy(server, other_server):
     # 0.0.0.1/8 is a range that contains the server's address without naming it.
     variables = {"http_proxy": other_server.url, "no_proxy": "0.0.0.1/8", "GOSSIP_TOKEN": "secret"}
     env = clean_environment(**variables)
-    done = run_python("-m", "gossipnode", "get", "k", "--url", address(server), env=env, timeout=30)
+    done = run_python(
+        "-m", "gossipnode", "get", "k", "--url", address(server), env=env, timeout=DEADLINE
+    )
     assert (done.stdout, other_server.requests) == ("1\n", [])
     assert [each.authorization for each in server.requests] == ["Bearer secret"]

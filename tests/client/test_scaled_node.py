@@ -23,7 +23,7 @@ ROUNDS = 10
 def test_watch_misses_no_write_while_node_processes_are_killed(
     connect: Connect, tmp_path: Path
 ) -> None:
-    settings = {"GOSSIP_API_TOKENS": TOKEN, "GOSSIP_LEASE_TERM": "1000"}
+    settings = {"GOSSIP_API_TOKENS": TOKEN}
     with (
         ScaledNode(tmp_path / "node", web=2, workers=2, settings=settings) as node,
         nginx([process.port for process in node.web]) as proxy,

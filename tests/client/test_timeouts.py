@@ -33,7 +33,7 @@ def test_write_fails_over_if_proxy_does_not_answer_connect(connect, server, sile
 
 def test_error_names_proxy_that_does_not_answer_connect(connect, silent_proxy):
     with pytest.raises(Unreachable, match=r"cannot reach https://off\.test through the proxy"):
-        connect("https://off.test", timeout=1, retries=0).set("k", 1)
+        connect("https://off.test", timeout=3, retries=0).set("k", 1)
 
 
 def test_write_receives_error_that_node_sends_after_default_timeout(connect, server, monkeypatch):

@@ -12,6 +12,7 @@ from tests.support.network_fault_proxy import Network, Trouble
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.shared_node import url
+from tests.support.waiting import DEADLINE
 
 
 @pytest.fixture
@@ -38,7 +39,7 @@ def test_watch_reports_writes_deletes_and_expiries_in_order(
     client.set("elsewhere", 1)
     version = client.delete("live/a")
     assert next(changes) == Change("live/a", version=version, deleted=True)
-    client.set("live/b", 4, ttl=0.2)
+    client.set("live/b", 4, ttl=3)
     assert brief(next(changes)) == ("live/b", 4)
     assert brief(next(changes)) == ("live/b", None)
 
@@ -97,7 +98,7 @@ def test_protected_node_accepts_client_with_token_and_refuses_client_without_tok
 ) -> None:
     client = connect(url(closed), "secret")
     written = client.set("a", 1)
-    assert client.wait("a", within=5) == written
+    assert client.wait("a", within=DEADLINE) == written
     stranger = connect(url(closed))
     for ask in (lambda: stranger.get("a"), lambda: stranger.set("a", 1), stranger.health):
         with pytest.raises(Refused, match="GOSSIP_API_TOKENS"):

@@ -22,7 +22,8 @@ from tests.api.test_routes import tokens
 from tests.consul.test_access import READS
 from tests.support.asgi import scope
 from tests.support.fake_node import NOW, FakeNode
-from tests.support.waiting import until
+from tests.support.loop_clock import advance_clock
+from tests.support.waiting import DEADLINE, until
 
 __all__ = ["tokens"]
 
@@ -148,12 +149,19 @@ async def test_index_increases_after_delete_or_new_value_with_same_version(
 async def test_blocking_query_detects_new_value_with_same_version_right_after_start(
     client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(blocking, "PAUSE", 0.3)
+    pauses, read = [], blocking.BlockingQuery.read
+
+    async def recorded(query, pause=0.0):
+        pauses.append(pause)
+        return await read(query, pause)
+
+    monkeypatch.setattr(blocking.BlockingQuery, "read", recorded)
+    monkeypatch.setattr(blocking, "PAUSE", DEADLINE)
     fake.hold(Entry("k", NOW, b"1"))
     task = asyncio.create_task(client.get(f"/v1/kv/k?raw&index={NOW}&wait=1s"))
-    await until(lambda: fake.watch_counts.watching == 1)
-    await asyncio.wait([task], timeout=0.05)
+    await until(lambda: DEADLINE in pauses)
     fake.hold(Entry("k", NOW, b"2"))
+    advance_clock(DEADLINE)
     assert int((await task).headers[INDEX]) > NOW
 
 

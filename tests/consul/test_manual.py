@@ -21,7 +21,7 @@ from tests.support.node_client import Client
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
 from tests.support.system import program
-from tests.support.waiting import eventually
+from tests.support.waiting import PROMPTLY, eventually
 
 pytestmark = pytest.mark.full
 
@@ -125,7 +125,8 @@ def test_stopped_service_is_removed_from_traefik_before_tag_expires(
     example: TraefikExample,
 ) -> None:
     example.jobs["python3"].kill()
-    eventually(lambda: example.greetings() == {"404 page not found"})
+    # The tag lasts 30 seconds, and was renewed about five seconds ago at most.
+    eventually(lambda: example.greetings() == {"404 page not found"}, within=PROMPTLY)
 
 
 def test_traefik_routes_to_new_instance_until_instance_node_is_killed(

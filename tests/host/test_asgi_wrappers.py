@@ -8,6 +8,7 @@ import pytest
 from gossip.host.asgi_wrappers import Lazy
 from gossip.utils.asgi import Application, Receive, Scope, Send
 from tests.support.asgi import ask, scope
+from tests.support.waiting import DEADLINE
 
 
 async def loaded(_: Scope, __: Receive, send: Send) -> None:
@@ -22,7 +23,7 @@ async def test_concurrent_requests_load_application_once() -> None:
     def load() -> Application:
         nonlocal loads
         loads += 1
-        assert go.wait(10)
+        assert go.wait(DEADLINE)
         return loaded
 
     late = Lazy(load)
@@ -39,7 +40,7 @@ async def test_cancelled_request_does_not_cancel_loading_for_other_requests() ->
     go = threading.Event()
 
     def load() -> Application:
-        assert go.wait(10)
+        assert go.wait(DEADLINE)
         return loaded
 
     late = Lazy(load)

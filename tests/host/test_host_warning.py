@@ -8,7 +8,7 @@ import pytest
 from gossip.conf.loading import host_warning, load
 from gossip.host.announcing import announce_start
 from gossip.host.launch import Role
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 REMOTE = {"GOSSIP_BOOTSTRAP_PEERS": "ws://node2.example:3001/ws"}
 LOCAL = {"GOSSIP_HTTP_ACCESS": "local"}
@@ -25,7 +25,7 @@ def test_unusable_host_is_logged_without_delaying_start(
     tmp_path, monkeypatch, caplog, environ, address, warning
 ):
     answers = Queue()
-    monkeypatch.setattr(socket, "gethostbyname", lambda _: answers.get(timeout=30))
+    monkeypatch.setattr(socket, "gethostbyname", lambda _: answers.get(timeout=DEADLINE))
     announce_start(load({"HOST": "node1.example", **environ}, tmp_path), Role.SERVER)
     answers.put(address)
     eventually(lambda: any(warning in str(vars(record)) for record in caplog.records))

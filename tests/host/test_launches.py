@@ -18,7 +18,7 @@ from tests.support.certificate import certified
 from tests.support.child_process import ROOT, BackgroundProcess, checkout_environment, run_python
 from tests.support.ports import free_port
 from tests.support.raw_sockets import link, opened, request
-from tests.support.waiting import DEADLINE, eventually
+from tests.support.waiting import PROMPTLY, eventually
 
 APPLICATION = "gossipnode.asgi:application"
 JSON = {"Content-Type": "application/json"}
@@ -224,7 +224,7 @@ def test_drain_ignores_second_sigterm_but_is_aborted_by_sigint(
         eventually(lambda: request(port, "GET", "/readyz")[0] == 503)
         process.child.terminate()
         assert write(port) == 201
-        assert process.stop(signal.SIGINT) == -signal.SIGINT
+        assert process.stop(signal.SIGINT, PROMPTLY) == -signal.SIGINT
 
 
 @LAUNCHES
@@ -274,7 +274,7 @@ def test_daphne_honors_options_for_tls_and_proxy_headers_and_access_log_and_time
     options = (
         *("-e", f"ssl:{{port}}:privateKey={certificate}:certKey={certificate}:interface=127.0.0.1"),
         # Use `/dev/stdout`, because Daphne flushes a log file after each line but buffers `-`.
-        *("--proxy-headers", "--access-log", "/dev/stdout", "--http-timeout", "1"),
+        *("--proxy-headers", "--access-log", "/dev/stdout", "--http-timeout", "4"),
     )
     daphne = Launch(("-m", "daphne", *options, APPLICATION))
     port = free_port()
@@ -282,7 +282,7 @@ def test_daphne_honors_options_for_tls_and_proxy_headers_and_access_log_and_time
     # Offer HTTP/2 and HTTP/1.1 through ALPN, as browsers do.
     trust.set_alpn_protocols(["h2", "http/1.1"])
     with node(daphne, tmp_path, port, {"HOST": "127.0.0.1"}) as process:
-        client = http.client.HTTPSConnection("localhost", port, timeout=DEADLINE, context=trust)
+        client = http.client.HTTPSConnection("localhost", port, timeout=PROMPTLY, context=trust)
         with closing(client):
             client.request("GET", "/readyz", headers={"X-Forwarded-For": "192.0.2.1"})
             assert client.getresponse().read() == b'{"success":true,"ready":true}'

@@ -29,7 +29,7 @@ from gossip.runtime.interfaces import EpochOver, NodeInterface
 from gossip.runtime.registry import running
 from gossip.stores.loading import begin_epoch
 from gossip.stores.lock import EngineLock
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 
 @pytest.fixture
@@ -230,7 +230,7 @@ async def test_stop_during_loading_releases_lock_without_serving(
     loading = stall_loading(monkeypatch)
     runner = Runner(settings, Role.SIBLING)
     task = asyncio.create_task(runner.run())
-    await asyncio.wait_for(loading.wait(), 30)
+    await asyncio.wait_for(loading.wait(), DEADLINE)
     assert not lock_is_free(settings)
     runner.stop(drain=True)
     await task
@@ -260,7 +260,7 @@ async def test_hanging_stop_times_out_with_node_failed_error(
     monkeypatch.setattr(running_nodes, "STOP_WITHIN", 1.0)
     runner = Runner(settings, Role.SERVER, server=server())
     task = asyncio.create_task(runner.run())
-    await asyncio.wait_for(runner.started.wait(), 30)
+    await asyncio.wait_for(runner.started.wait(), DEADLINE)
     runner.stop()
     with pytest.raises(NodeFailed, match="did not stop within 1 seconds"):
         await task
@@ -272,7 +272,7 @@ async def test_worker_that_serves_no_http_stops_without_waiting_for_drain_time(
 ) -> None:
     runner = Runner(replace(settings, drain_time=30_000), Role.WORKER)
     task = asyncio.create_task(runner.run())
-    await asyncio.wait_for(runner.started.wait(), 30)
+    await asyncio.wait_for(runner.started.wait(), DEADLINE)
     runner.stop(drain=True)
     await asyncio.wait_for(task, 10)
     assert not registry.draining()
@@ -298,7 +298,7 @@ async def test_daphne_shutdown_aborts_startup_of_embedded_node(
     loading, ending = stall_loading(monkeypatch), asyncio.Event()
     monkeypatch.setattr("django.conf.settings.GOSSIP", settings)
     living = asyncio.create_task(EmbeddedApplication(get_asgi_application()).run_until(ending))
-    await asyncio.wait_for(loading.wait(), 30)
+    await asyncio.wait_for(loading.wait(), DEADLINE)
     ending.set()
     await asyncio.wait_for(living, 10)
     assert lock_is_free(settings)
@@ -338,7 +338,7 @@ async def test_site_serves_requests_after_node_startup_times_out(
     monkeypatch.setattr("gossip.host.embedded.START_TIMEOUT", 1.0)
     guest = EmbeddedApplication(site)
     living = asyncio.create_task(guest.run_until(ending))
-    await asyncio.wait_for(loading.wait(), 30)
+    await asyncio.wait_for(loading.wait(), DEADLINE)
     await asyncio.wait_for(guest({"type": "http"}, None, None), 10)
     assert served == ["http"]
     ending.set()

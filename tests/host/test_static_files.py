@@ -15,6 +15,7 @@ from gossip.utils.asgi import Receive, Scope, Send
 from tests.support.asgi import Answer, ask, scope
 from tests.support.marks import mostly_full
 from tests.support.temporary_projects import Project
+from tests.support.waiting import DEADLINE
 
 ICON = b"/static/gossip/icon.svg"
 HERE = Path(apps.__file__).parent / "static"
@@ -114,7 +115,7 @@ async def test_concurrent_static_file_responses_are_limited() -> None:
     requests = [
         asyncio.create_task(files(scope("GET", ICON), receive, send)) for _ in range(AT_ONCE + 1)
     ]
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(DEADLINE):
         while under_way < AT_ONCE:
             await asyncio.sleep(0)
         for _ in range(100):
@@ -134,7 +135,7 @@ async def test_stalled_requests_for_missing_files_do_not_delay_existing_files() 
         asyncio.create_task(ask(files, scope("POST", b"/static/nothing"))) for _ in range(AT_ONCE)
     ]
     await asyncio.sleep(0)
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(DEADLINE):
         assert (await ask(files, scope("GET", ICON))).status == 200
     for each in stuck:
         each.cancel()

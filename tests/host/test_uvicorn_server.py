@@ -22,11 +22,13 @@ from gossip.host.servers import uvicorn_protocols, uvicorn_server
 from gossip.runtime.problems import process_problems
 from gossip.transport import tls
 from gossip.utils.asgi import Receive, Scope, Send
+from tests.support import waiting
 from tests.support.certificate import certified
+from tests.support.loop_clock import advance_clock
 from tests.support.node_process import sockets
 from tests.support.ports import free_port
 from tests.support.raw_sockets import HANDSHAKE, get, header_of_frame
-from tests.support.waiting import PROMPTLY
+from tests.support.waiting import DEADLINE, PROMPTLY
 
 SHORT = 0.3
 
@@ -69,8 +71,11 @@ class Client:
 
     async def rest(self) -> bytes:
         """Read until the server closes the connection, and return the bytes."""
+        reading = asyncio.create_task(self.reader.read())
+        # Unlike `wait_for()`, this doesn't time out when a test advances the clock.
+        await waiting.until(reading.done, PROMPTLY)
         with suppress(ConnectionError):
-            return await asyncio.wait_for(self.reader.read(), PROMPTLY)
+            return reading.result()
         return b""
 
 
@@ -97,6 +102,21 @@ class Served:
             return bool(await (await self.connect(**options)).ask())
         return False
 
+    async def advance(self, seconds: float) -> None:
+        """Advance the clock, after a round trip that lets the server read its pending input."""
+        await (await self.connect(get(b"/", b"Connection: close"))).rest()
+        advance_clock(seconds)
+
+    async def time_out(self, client: Client, trickle: bytes = b"") -> bytes:
+        """Keep sending `trickle` until the request times out, and return the server's response."""
+        closed = asyncio.create_task(client.rest())
+        for _ in range(20):
+            if closed.done():
+                return closed.result()
+            client.writer.write(trickle)
+            await self.advance(uvicorn_protocols.REQUEST_TIMEOUT / 10)
+        raise AssertionError("The connection is still open after twice the request timeout.")
+
 
 async def until(condition: Callable[[], Awaitable[bool]]) -> None:
     async with asyncio.timeout(PROMPTLY):
@@ -113,16 +133,10 @@ async def served() -> AsyncIterator[Served]:
 
 
 @pytest.fixture
-def hasty(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(uvicorn_protocols, "REQUEST_TIMEOUT", SHORT)
-
-
-@pytest.fixture
 def two_sockets(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(uvicorn_server, "SOCKETS", 2)
 
 
-@pytest.mark.usefixtures("hasty")
 @pytest.mark.parametrize("kept", [False, True])
 @pytest.mark.parametrize(
     "part",
@@ -139,61 +153,50 @@ async def test_incomplete_request_is_disconnected_after_timeout(
 ) -> None:
     await served.start()
     client = await served.connect(get(b"/") * kept + part)
-    assert (await client.rest()).count(b" 200 ") == kept
+    assert (await served.time_out(client)).count(b" 200 ") == kept
 
 
-@pytest.mark.usefixtures("hasty")
 async def test_steady_upload_may_take_longer_than_request_timeout(served):
     await served.start()
     client = await served.connect(b"POST / HTTP/1.1\r\nContent-Length: 2100000\r\n\r\n")
     for _ in range(30):
         client.writer.write(bytes(70_000))
-        await asyncio.sleep(SHORT / 20)
+        await served.advance(uvicorn_protocols.REQUEST_TIMEOUT / 10)
     assert b" 200 " in await client.ask(b"")
 
 
-@pytest.mark.usefixtures("hasty")
 async def test_stalled_upload_returns_408_and_is_logged(served):
     await served.start()
     with capture_logs() as logged:
         client = await served.connect(b"POST / HTTP/1.1\r\nContent-Length: 9\r\n\r\nx")
-        assert (await client.rest()).startswith(b"HTTP/1.1 408 ")
+        assert (await served.time_out(client)).startswith(b"HTTP/1.1 408 ")
     assert [line["event"] for line in logged] == ["slow_upload_dropped"]
 
 
-@pytest.mark.usefixtures("hasty")
 @pytest.mark.parametrize(("path", "size"), [(b"/", 1), (b"/early", 70_000)])
 async def test_upload_times_out_if_it_is_too_slow_or_continues_after_the_response(
     served, path, size
 ):
     await served.start()
     client = await served.connect(b"POST %b HTTP/1.1\r\nContent-Length: 9999999999\r\n\r\n" % path)
-    closed = asyncio.create_task(client.rest())
-    while not closed.done():
-        client.writer.write(bytes(size))
-        await asyncio.sleep(SHORT / 20)
-    assert closed.result().count(b"HTTP/1.1") <= 1
+    assert (await served.time_out(client, bytes(size))).count(b"HTTP/1.1") <= 1
 
 
-@pytest.mark.usefixtures("hasty")
 async def test_trickling_request_line_does_not_extend_timeout(served: Served) -> None:
     await served.start()
     client = await served.connect(b"GET /")
-    closed = asyncio.create_task(client.rest())
-    while not closed.done():
-        client.writer.write(b"x")
-        await asyncio.wait([closed], timeout=SHORT / 6)
-    assert await closed == b""
+    assert await served.time_out(client, b"x") == b""
 
 
-@pytest.mark.usefixtures("hasty")
 async def test_request_timeout_does_not_close_idle_connections_or_websockets(
     served: Served,
 ) -> None:
     await served.start()
     idle, link = await served.connect(), await served.connect(HANDSHAKE)
     assert b"\r\ndate: " in await idle.ask()
-    await (await served.connect()).rest()
+    silent = await served.connect()
+    await served.advance(uvicorn_protocols.REQUEST_TIMEOUT)
+    await silent.rest()
     assert await idle.ask()
     assert await link.ask(header_of_frame(4) + b"echo", b"echo")
 
@@ -271,7 +274,11 @@ async def test_non_http_protocols_on_plain_port_are_rejected_and_logged_once(
     assert [(each["event"], each["by"]) for each in logged] == [("not_http", "127.0.0.1")]
 
 
-async def test_stop_waits_for_running_request(served: Served) -> None:
+async def test_stop_waits_for_running_request(
+    served: Served, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert uvicorn_server.CLOSE_WITHIN > SHORT
+    monkeypatch.setattr(uvicorn_server, "CLOSE_WITHIN", DEADLINE)
     await served.start()
     client = await served.connect()
     assert await client.ask(get(b"/slow"), b"\r\n\r\n")
@@ -394,7 +401,7 @@ async def test_renewed_certificate_is_served_after_both_certificate_and_key_file
     assert await kept.ask()
 
 
-@pytest.mark.usefixtures("hasty", "two_sockets")
+@pytest.mark.usefixtures("two_sockets")
 async def test_socket_limit_and_timeout_apply_to_tls_handshakes(
     served: Served, files: dict[str, Path], caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -403,6 +410,7 @@ async def test_socket_limit_and_timeout_apply_to_tls_handshakes(
     assert not await served.is_served()
     silent = [await served.connect() for _ in range(2)]
     assert not await served.is_served(**options)
+    advance_clock(uvicorn_protocols.REQUEST_TIMEOUT)
     assert [await client.rest() for client in silent] == [b"", b""]
     for _ in silent:
         await until(lambda: served.is_served(**options))

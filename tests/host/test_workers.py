@@ -22,7 +22,7 @@ from tests.support.multi_process_node import Worker
 from tests.support.node_process import Launch, NodeProcess, started
 from tests.support.ports import free_port, free_ports
 from tests.support.redis_server import Valkey
-from tests.support.waiting import eventually
+from tests.support.waiting import PROMPTLY, eventually
 
 
 class Alone(Worker):
@@ -57,7 +57,6 @@ def worker(directory: Path, redis: Valkey, name: str = "worker") -> Worker:
     settings = {
         "GOSSIP_REDIS_URL": redis.url,
         "GOSSIP_DATA_DIR": str(directory / "data"),
-        "GOSSIP_LEASE_TERM": "1000",
     }
     return Worker(free_port(), directory / name, settings=settings)
 
@@ -176,7 +175,8 @@ def test_worker_waiting_for_locked_database_stops_cleanly(directory: Path, redis
             database.execute("BEGIN IMMEDIATE")
             waiting.start()
             eventually(lambda: waiting.output.read_text().count("event=lease_taken") > before)
-            assert waiting.stop() == 0
+            # The worker must not wait until its attempt to lock the database times out.
+            assert waiting.stop(within=PROMPTLY) == 0
 
 
 @pytest.mark.full

@@ -38,7 +38,8 @@ def cluster(shared: Cluster) -> Cluster:
 
 @pytest.fixture(scope="module")
 def shared_mixed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mixed]:
-    settings = SETTINGS | {"GOSSIP_DRAIN_TIME": "1000"}
+    # Drain for long enough that a load balancer notices, even if the machine pauses.
+    settings = SETTINGS | {"GOSSIP_DRAIN_TIME": "4000"}
     mixed = Mixed(tmp_path_factory.mktemp("mixed"), settings)
     yield mixed
     mixed.kill()

@@ -95,7 +95,7 @@ async def test_mixed_cluster_converges_when_different_values_have_same_version(
         assert peer.node.state.merge({"key": key, "value": "plain", "version": 7}, 0, 0)
     entries = [{"key": key, "value": f"ours {key}", "version": 7} for key in keys]
     await asyncio.to_thread(_push, client.port, entries)
-    await soon(lambda: agree(mixed.everybody).keys() == set(keys), within=40)
+    await soon(lambda: agree(mixed.everybody).keys() == set(keys))
     # The hash of the value breaks the tie. The winning value is given the next version, because
     # legacy nodes accept only a greater version.
     assert set(versions(peer).values()) == {8}
@@ -116,7 +116,7 @@ async def test_write_at_any_node_reaches_gossipnodes_and_legacy_nodes(mixed: Mix
     for number, peer in enumerate(mixed.legacy):
         written[f"legacy/{number}"] = number
         peer.set(f"legacy/{number}", number)
-    await soon(lambda: written.items() <= agree(mixed.everybody).items(), within=40)
+    await soon(lambda: written.items() <= agree(mixed.everybody).items())
 
 
 async def test_key_deleted_at_gossipnode_disappears_from_legacy_nodes(mixed: Mixed) -> None:
@@ -146,15 +146,15 @@ async def test_1_000_keys_written_at_legacy_node_reach_all_nodes(mixed: Mixed) -
     for key, value in learned.items():
         mixed.legacy[1].set(key, value)
     ours = mixed.ours
-    await soon(lambda: all(learned.items() <= data(node).items() for node in ours), within=60)
-    await soon(lambda: learned.items() <= agree(mixed.everybody).items(), within=60)
+    await soon(lambda: all(learned.items() <= data(node).items() for node in ours))
+    await soon(lambda: learned.items() <= agree(mixed.everybody).items())
 
 
 async def test_idle_mixed_cluster_opens_no_connections_and_changes_no_versions(
     mixed: Mixed,
 ) -> None:
     await soon(mixed.is_whole)
-    await soon(lambda: mixed.ours[0].stats()["gossipRounds"] >= TWO_MINUTES, within=30)
+    await soon(lambda: mixed.ours[0].stats()["gossipRounds"] >= TWO_MINUTES)
     await asyncio.to_thread(mixed.ours[0].set, "idle", 1)
     await soon(lambda: "idle" in agree(mixed.everybody))
     before = [await asyncio.to_thread(client.stats) for client in mixed.ours]
@@ -165,7 +165,7 @@ async def test_idle_mixed_cluster_opens_no_connections_and_changes_no_versions(
         stats = mixed.ours[0].stats()
         return bool(stats["gossipRounds"] >= before[0]["gossipRounds"] + TWO_MINUTES)
 
-    await soon(over, within=30)
+    await soon(over)
     for client, earlier in zip(mixed.ours, before, strict=True):
         stats = await asyncio.to_thread(client.stats)
         for name in ("dials", "linksOpened", "linksClosed", "links"):

@@ -49,7 +49,7 @@ async def test_gossipnodes_behind_nat_stay_active_without_reconnecting(tmp_path:
         peer.set("legacy", 1)
         for client in clients:
             await asyncio.to_thread(client.set, f"ours/{client.port}", 1)
-        await soon(lambda: len(agree([peer, *clients])) == 4, within=40)
+        await soon(lambda: len(agree([peer, *clients])) == 4)
 
         before = [await asyncio.to_thread(client.stats) for client in clients]
         await soon(lambda: _rounds(clients[0]) >= before[0]["gossipRounds"] + TWO_MINUTES)
@@ -90,7 +90,7 @@ async def test_legacy_node_behind_nat_sends_and_receives_writes(tmp_path: Path) 
         await soon(lambda: all("hidden" in active(client) for client in clients))
         peer.set("theirs", 1)
         await asyncio.to_thread(clients[1].set, "ours", 2)
-        await soon(lambda: agree([peer, *clients]) == {"theirs": 1, "ours": 2}, within=40)
+        await soon(lambda: agree([peer, *clients]) == {"theirs": 1, "ours": 2})
 
         before = await asyncio.to_thread(_rounds, clients[0])
         await soon(lambda: _rounds(clients[0]) >= before + TWO_MINUTES)

@@ -49,7 +49,7 @@ async def test_peers_see_new_capabilities_when_member_switches_between_gossipnod
             async with legacy(ID, port=port, bootstrap=bootstrap) as peer:
                 await soon(lambda: is_listed("bls-signing"))
                 peer.set(f"legacy/{turn}", turn)
-                await soon(lambda: len(agree([*clients, peer])) == 2 + 2 * turn, within=40)  # noqa: B023
+                await soon(lambda: len(agree([*clients, peer])) == 2 + 2 * turn)  # noqa: B023
                 # The legacy node may have received the data from one native node before the other
                 # one has sent its `join`.
-                await soon(lambda: len(active(peer)) == 2, within=40)
+                await soon(lambda: len(active(peer)) == 2)

@@ -74,7 +74,7 @@ class Rolling:
     async def wait_for_scout(self, node_id: str) -> None:
         """Wait until the `SCOUT` node has all the data of a legacy node that is about to stop."""
         node, scout = self.nodes[node_id], self.nodes[SCOUT]
-        await soon(lambda: data(node).items() <= data(scout).items(), within=60)
+        await soon(lambda: data(node).items() <= data(scout).items())
 
     def is_whole(self) -> bool:
         """Whether each node lists all others, and nobody else, as active."""
@@ -131,4 +131,4 @@ async def test_rolling_replacement_of_legacy_cluster_and_rollback_lose_no_writes
         rolling.nodes[last] = await stack.enter_async_context(rolling.double(last))
         await rolling.write()
         await soon(rolling.is_whole)
-        await soon(rolling.has_everything, within=60)
+        await soon(rolling.has_everything)

@@ -45,7 +45,7 @@ def nodes(tmp_path: Path, old: Path) -> Iterator[list[NodeProcess]]:
             run_from(node, old)
             node.start()
         for node in nodes:
-            node.wait_ready(60)
+            node.wait_ready()
         eventually(lambda: all_list_all(nodes))
         yield nodes
     finally:
@@ -73,7 +73,7 @@ def replace(node: NodeProcess, code: Path | None, nodes: list[NodeProcess]) -> N
     assert node.stop() == 0
     run_from(node, code)
     node.start()
-    node.wait_ready(60)
+    node.wait_ready()
     # Nodes of different releases tell each other only about members that have an address. The two
     # nodes without a URL therefore needn't list each other until the first public node has been
     # upgraded.

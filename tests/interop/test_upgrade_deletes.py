@@ -90,7 +90,7 @@ class Site:
         running = [node for node in self.nodes if node.is_running]
         for node in running:
             eventually(lambda: assert_lists(node, expected))  # noqa: B023
-        Cluster.of(running).wait_equal(30)
+        Cluster.of(running).wait_equal()
         if len(running) > 1:
             eventually(lambda: assert_at_rest(running))
         for node in running:

@@ -14,7 +14,7 @@ from tests.support.earlier_releases import (
     run_from,
 )
 from tests.support.node_process import NodeProcess
-from tests.support.waiting import eventually
+from tests.support.waiting import PROMPTLY, eventually
 
 pytestmark = pytest.mark.full
 
@@ -48,7 +48,7 @@ def test_stop_restart_and_crash_of_peer_are_detected_across_releases(
             return True
 
         # This is shorter than the 30 seconds after which a silent connection is closed anyway.
-        eventually(check)
+        eventually(check, within=PROMPTLY)
 
     for subject in new, old:
         wait_for_status(subject, "active")

@@ -7,7 +7,7 @@ import pytest
 from tests.support.background_writes import Traffic
 from tests.support.cluster import Cluster
 from tests.support.node_client import Client
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full
 
@@ -55,7 +55,7 @@ def test_replacing_clients_waits_for_request_in_progress(nodes):
             return super().post(key, value)
 
     with Traffic([SlowClient(first.port)]) as traffic:
-        assert sending.wait(30)
+        assert sending.wait(DEADLINE)
         # The assignment blocks this thread, so another thread has to release the request.
         threading.Timer(0.2, release.set).start()
         traffic.clients = [second.client]

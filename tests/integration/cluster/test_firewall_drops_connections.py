@@ -6,16 +6,14 @@ from pathlib import Path
 
 import pytest
 
+from gossip.sim.cluster import Cluster as SimulatedCluster
 from tests.support.cluster import Cluster
 from tests.support.network_fault_proxy import Network, Trouble
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
-from tests.support.waiting import eventually
+from tests.support.waiting import PROMPTLY, eventually
 
 pytestmark = pytest.mark.full
-
-BACK = 3.0
-"""The seconds within which all members must be active again and have all writes."""
 
 
 @pytest.fixture(params=["abc", "aB"])
@@ -58,5 +56,30 @@ def test_nodes_replace_silently_dropped_connections_within_seconds(
     for node in cluster:
         eventually(lambda: node.client.data("by/") == written)  # noqa: B023
         eventually(lambda: set(node.client.statuses().values()) == {"active"})  # noqa: B023
-    assert time.monotonic() - began < BACK
+    # Silent connections are closed after 30 seconds anyway. The next test has the exact limit.
+    assert time.monotonic() - began < PROMPTLY
     lost.end()
+
+
+@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize(("size", "unreachable"), [(3, ()), (2, ("n001",))], ids=["public", "nat"])
+def test_simulated_nodes_replace_dropped_connections_within_three_seconds(
+    size, unreachable, seed, monkeypatch
+):
+    cluster = SimulatedCluster(seed, size, unreachable=unreachable)
+    cluster.start(apart=0.1)
+    cluster.wait_for(cluster.complete, within=15)
+    network, dropped = cluster.world.network, set()
+    network.arrived = lambda end, _frame: dropped.update((end, end.peer))
+    cluster.run(15)
+    network.arrived = None
+    # A partition would also block new connections.
+    monkeypatch.setattr(network, "_passable", lambda end: end not in dropped)
+    for name in cluster.hosts:
+        cluster.write(name, name, b"1")
+
+    def has_recovered():
+        return cluster.complete() and all(cluster.visible(name, b"1") for name in cluster.hosts)
+
+    cluster.wait_for(has_recovered, within=3)
+    assert network.traffic.lost

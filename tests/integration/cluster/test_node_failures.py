@@ -3,7 +3,7 @@
 from tests.support.closed_port import CLOSED
 from tests.support.cluster import Cluster
 from tests.support.node_client import Client, dialed
-from tests.support.waiting import eventually
+from tests.support.waiting import PROMPTLY, eventually
 
 
 def test_peers_suspect_killed_node_quickly_and_record_it_in_history(
@@ -12,7 +12,7 @@ def test_peers_suspect_killed_node_quickly_and_record_it_in_history(
     victim, *others = cluster.nodes
     victim_id = victim.client.node_id()
     victim.kill()
-    # The wait is far shorter than the 30-second suspicion timeout, so the peers must have reacted
+    # The wait is shorter than the 30-second suspicion timeout, so the peers must have reacted
     # to the broken connections.
     for other in others:
         _sees(other.client, victim_id, "suspected")
@@ -31,7 +31,7 @@ def test_peers_suspect_frozen_node_despite_open_connections(cluster: Cluster) ->
     victim_id = victim.client.node_id()
     refuted = victim.client.stats()["refutations"]
     with victim.paused():
-        # The peers must notice long before the 30-second suspicion timeout, while the connections
+        # The peers must notice before the 30-second suspicion timeout, while the connections
         # are still open.
         for other in others:
             _sees(other.client, victim_id, "suspected")
@@ -65,7 +65,7 @@ def test_stopping_node_announces_leave_and_loses_no_writes(cluster: Cluster) -> 
     leaver_id = leaver.client.node_id()
     # This write is acknowledged just before the stop, and must reach the others.
     leaver.client.set("last-words", "goodbye")
-    assert leaver.stop(within=5) == 0
+    assert leaver.stop(within=PROMPTLY) == 0
     for other in others:
         _sees(other.client, leaver_id, "inactive")
         assert leaver_id not in _listed(other.client)
@@ -80,12 +80,12 @@ def test_stopping_node_closes_all_connections_with_code_1000(cluster: Cluster) -
         # node's report, even after the peer has gone.
         joined.join(gossipEndpoint=f"ws://127.0.0.1:{CLOSED}/ws")
         joined.receive()
-        assert leaver.stop(within=5) == 0
+        assert leaver.stop(within=PROMPTLY) == 0
         assert (idle.close_code(), joined.close_code()) == (1000, 1000)
 
 
 def _sees(client: Client, node_id: str, status: str) -> None:
-    eventually(lambda: client.statuses().get(node_id) == status)
+    eventually(lambda: client.statuses().get(node_id) == status, within=PROMPTLY)
 
 
 def _listed(client: Client) -> set[str]:

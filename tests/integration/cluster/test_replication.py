@@ -33,7 +33,7 @@ def test_a_delete_reaches_all_nodes_and_leaves_a_tombstone(cluster: Cluster) -> 
 
 def test_a_key_with_a_ttl_expires_on_all_nodes(cluster: Cluster) -> None:
     first, *others = cluster.clients
-    body = msgspec.json.encode({"key": "expiry/short", "value": 1, "ttl": 2})
+    body = msgspec.json.encode({"key": "expiry/short", "value": 1, "ttl": 6})
     answer = first.request("POST", "/gossip/data", body).json
     eventually(lambda: all(other.read("expiry/short").status == 200 for other in others))
     assert first.state()["expiry/short"]["expiresAt"] == answer["expiresAt"]

@@ -13,7 +13,7 @@ from tests.support.network_fault_proxy import Network, Trouble
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
 from tests.support.shared_node import url
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full
 
@@ -56,7 +56,7 @@ def test_slow_member_is_told_of_dropped_messages_while_fast_member_receives_all(
         eventually(lambda: f"faster than 127.0.0.1:{proxy} can" in " ".join(a.health().reasons))
         thin_line.end()
         eventually(lambda: a.send("news", [-1]) or slow.done())
-        assert fast.result(20) == list(range(last + 1))
+        assert fast.result(DEADLINE) == list(range(last + 1))
         heard = slow.result()
     # Wherever messages are missing, the slow member's listener must have received a `Gap`.
     assert None in heard

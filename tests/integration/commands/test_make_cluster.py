@@ -19,7 +19,7 @@ from devtools.demo_cluster import PORTS
 from tests.support.child_process import BackgroundProcess, clean_environment
 from tests.support.node_client import Client
 from tests.support.ports import free_row
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 
 class Demo(BackgroundProcess):
@@ -27,7 +27,7 @@ class Demo(BackgroundProcess):
 
     def __init__(self, temporary: Path, port: int) -> None:
         self._directory = temporary
-        env = clean_environment(PORT=str(port), TMPDIR=str(temporary), GOSSIP_LEASE_TERM="1000")
+        env = clean_environment(PORT=str(port), TMPDIR=str(temporary))
         super().__init__([sys.executable, "-m", "devtools.demo_cluster"], env=env)
 
     def kill(self) -> None:
@@ -93,7 +93,7 @@ def test_demo_starts_cluster_survives_worker_crash_and_cleans_up(temporary: Path
         shown.wait_for("worker-1 ended (SIGKILL)")
         eventually(lambda: clients[-1].post("after", 1).status == 201)
         shown.child.send_signal(signal.SIGINT)
-        assert shown.child.wait(20) == 0
+        assert shown.child.wait(DEADLINE) == 0
         assert shown.processes() == []
         assert list(temporary.iterdir()) == []
 
@@ -114,7 +114,7 @@ def test_demo_exits_with_error_if_port_is_in_use(temporary: Path) -> None:
         shown.wait_for("gossipnode: ")
         printed = shown.text
         assert f"{taken} cannot be bound (Address already in use)" in printed
-        assert shown.child.wait(10) == 1
+        assert shown.child.wait(DEADLINE) == 1
         assert list(temporary.iterdir()) == []
 
 

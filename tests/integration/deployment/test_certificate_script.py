@@ -11,6 +11,7 @@ from tests.support import system
 from tests.support.child_process import ROOT, run_command
 from tests.support.nginx import nginx
 from tests.support.ports import free_port
+from tests.support.waiting import DEADLINE
 
 pytestmark = pytest.mark.full
 
@@ -80,7 +81,7 @@ def test_nginx_accepts_generated_server_and_client_certificates(files: Path) -> 
     dialing.load_cert_chain(files / "node1.pem")
     with (
         nginx([free_port()], with_files) as proxy,
-        socket.create_connection(("127.0.0.1", proxy.port), timeout=15) as plain,
+        socket.create_connection(("127.0.0.1", proxy.port), timeout=DEADLINE) as plain,
         dialing.wrap_socket(plain, server_hostname="node.example") as connection,
     ):
         connection.sendall(b"GET /metrics HTTP/1.0\r\n\r\n")

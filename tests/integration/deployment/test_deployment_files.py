@@ -24,7 +24,7 @@ from tests.support.nginx import NAME, Nginx, below_a_path, nginx
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.tls_client import TlsClient, dialed_by_tls
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 FILES = ROOT / "docs" / "deployment"
 TOKEN = "a-token-of-the-test"
@@ -86,7 +86,7 @@ def test_nginx_blocks_every_spelling_of_metrics_path(client: TlsClient, path: st
 
 @pytest.mark.full
 def test_nginx_redirects_http_to_https(proxy: Nginx) -> None:
-    connection = HTTPConnection("127.0.0.1", proxy.plain_port, timeout=15)
+    connection = HTTPConnection("127.0.0.1", proxy.plain_port, timeout=DEADLINE)
     connection.request("GET", "/gossip/health", headers={"Host": NAME})
     response = connection.getresponse()
     assert response.status == 308

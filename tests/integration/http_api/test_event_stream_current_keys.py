@@ -19,7 +19,7 @@ from tests.support.multi_process_node import ScaledNode
 from tests.support.node_client import Client
 from tests.support.node_process import NodeProcess, started
 from tests.support.ports import free_port
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full
 
@@ -39,7 +39,7 @@ def node(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Client]:
 
 def events(node: Client, path: str) -> Iterator[ServerSentEvent]:
     """Yield a stream's events, using a small receive buffer so that slow reads hold up the node."""
-    connection, reader = HTTPConnection("127.0.0.1", node.port, timeout=30), EventReader()
+    connection, reader = HTTPConnection("127.0.0.1", node.port, timeout=DEADLINE), EventReader()
     try:
         connection.connect()
         connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 131_072)

@@ -190,7 +190,7 @@ def test_moved_node_keeps_id_and_keys_at_new_address(
         new.client.set(owned, "new")
         moved = Cluster.of([first, second, new])
         moved.wait_whole()
-        moved.wait_equal(30)
+        moved.wait_equal()
         urls = {node.client.node_id(): node.url for node in moved}
         for node in moved:
             assert members(node, "all") == urls
@@ -265,7 +265,7 @@ def test_comparison_lists_differences_until_nodes_connect(
         second.stop()
         second.settings["GOSSIP_BOOTSTRAP_PEERS"] = first.url
         second.bring_up()
-        Cluster.of([first, second]).wait_equal(30)
+        Cluster.of([first, second]).wait_equal()
         done = compare(shell, first.port, second.port)
         assert (done.returncode, done.stdout) == (0, "same\n")
 

@@ -11,7 +11,7 @@ from tests.support.manual_shell import ManualShell
 from tests.support.multi_process_node import ScaledNode
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full
 
@@ -19,7 +19,9 @@ CRASHES, STARTED = "gossip_recent_crashes", "gossip_server_start_timestamp_secon
 
 
 def metrics(node, prefix):
-    text = httpx.get(f"http://localhost:{node.port}/metrics", trust_env=False, timeout=30).text
+    text = httpx.get(
+        f"http://localhost:{node.port}/metrics", trust_env=False, timeout=DEADLINE
+    ).text
     lines = (line.rsplit(" ", 1) for line in text.splitlines() if line.startswith(prefix))
     return {series: float(value) for series, value in lines}
 

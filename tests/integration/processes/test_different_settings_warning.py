@@ -11,7 +11,7 @@ from tests.support.child_process import running_process
 from tests.support.multi_process_node import Worker
 from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 
 @pytest.fixture
@@ -135,5 +135,5 @@ def test_daphne_processes_sharing_inherited_socket_form_one_node(tmp_path):
             assert event in logged(node, event, "is in use")
         node.client.set("colour", "blue")
         daphnes[0].terminate()
-        assert daphnes[0].wait(30) == 0
+        assert daphnes[0].wait(DEADLINE) == 0
         eventually(lambda: node.client.read("colour").json.get("data") == "blue")

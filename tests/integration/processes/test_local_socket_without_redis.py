@@ -66,7 +66,7 @@ def test_uvicorn_processes_share_one_node_and_take_over_after_crash(tmp_path: Pa
     node = SeveralWorkers(free_port(), tmp_path / "node", settings=SETTINGS)
     node.start()
     try:
-        node.wait_ready(60)
+        node.wait_ready()
         # The server may give each request to another process.
         for number in range(50):
             node.client.set(f"k{number}", number)

@@ -81,7 +81,8 @@ def test_stopping_worker_serves_until_draining_web_process_ends(tmp_path, worker
             assert client.get("/v1/kv/key").status == 200
             time.sleep(0.1)
         node.web[0].kill()
-        assert active.wait_ended() == 0
+        # The worker must not wait for the rest of the drain time.
+        assert active.wait_ended(within=30) == 0
 
 
 def test_node_leaves_cluster_after_drain(tmp_path):

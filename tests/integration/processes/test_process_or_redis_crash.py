@@ -156,5 +156,5 @@ def test_standby_replaces_worker_that_is_cut_off_from_redis(mixed: Mixed) -> Non
         load.wait_for_more()
         network.disturb_node(Trouble.HALF_OPEN, 0, 0)
         scaled.wait_for_active(cut_off)
-        assert cut_off.wait_ended(within=30) == 1
+        assert cut_off.wait_ended() == 1
         load.wait_for_more()

@@ -73,7 +73,7 @@ def test_new_web_process_finds_local_worker_while_redis_rejects_writes(
             node.redis.call("BGSAVE")
         eventually(lambda: not node.redis.call("EXISTS", "{gossip}:place"))
         late.start()
-        late.wait_ready(20)
+        late.wait_ready()
         late.client.set("k", 1)
 
 

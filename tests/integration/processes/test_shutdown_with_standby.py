@@ -33,7 +33,7 @@ def test_node_leaves_if_standby_stops_before_active_worker(node, peer):
     active = node.active
     assert standby_of(node).stop() == 0
     assert active.stop() == 0
-    eventually(lambda: peer.client.statuses() == {"scaled": "inactive"}, within=10)
+    eventually(lambda: peer.client.statuses() == {"scaled": "inactive"})
 
 
 def test_node_leaves_if_both_workers_are_stopped_at_once(node, peer):
@@ -41,7 +41,7 @@ def test_node_leaves_if_both_workers_are_stopped_at_once(node, peer):
     for worker in workers:
         worker.signal_stop()
     assert [worker.wait_ended() for worker in workers] == [0, 0]
-    eventually(lambda: peer.client.statuses() == {"scaled": "inactive"}, within=10)
+    eventually(lambda: peer.client.statuses() == {"scaled": "inactive"})
 
 
 def test_node_does_not_leave_during_failover(node, peer):

@@ -76,12 +76,13 @@ def test_tags_survive_takeovers_but_not_exit_of_last_process(
 def test_tag_keeps_original_expiry_time_after_takeover(processes: Processes) -> None:
     second = processes.standby("second")
     began = time.monotonic()
-    processes.shell("services.tag('brief', '1', ttl=3), services.tag('long', '1', ttl=12)")
+    processes.shell("services.tag('brief', '1', ttl=8), services.tag('long', '1', ttl=18)")
     eventually(lambda: processes.shell("services.tags()") == {"long": "1"})
     processes.first.kill()
     assert processes.tags_at(second) == {"long": "1"}
     eventually(lambda: processes.shell("services.tags()") == {})
-    assert 12 <= time.monotonic() - began < 14.5
+    # If the takeover had restarted the TTL, the tag would have lasted at least 8 seconds longer.
+    assert 18 <= time.monotonic() - began < 18 + 8
 
 
 @pytest.mark.full

@@ -120,7 +120,7 @@ def test_current_and_earlier_releases_authenticate_each_other_whichever_connects
             stack.callback(node.kill)
             node.start()
         for node in dialers:
-            node.wait_ready(60)
+            node.wait_ready()
         old_ids = {node.client.node_id() for node in old}
         for node in new:
             eventually(lambda: proven_links(node.client, old_ids) == [to_old] * 2)  # noqa: B023

@@ -18,7 +18,7 @@ from tests.support.manual import code_blocks
 from tests.support.nginx import Nginx, nginx
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full
 
@@ -94,7 +94,7 @@ def answered(site: Site, path: str, certificate: str | None = None) -> int:
     tls = ssl.create_default_context(cafile=site.files / "certificate.pem")
     if certificate:
         tls.load_cert_chain(site.files / certificate)
-    connection = HTTPSConnection("localhost", site.proxy.port, timeout=30, context=tls)
+    connection = HTTPSConnection("localhost", site.proxy.port, timeout=DEADLINE, context=tls)
     wanted = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13"}
     try:
         connection.request("GET", path, headers=wanted | {"Sec-WebSocket-Key": "A" * 22 + "=="})

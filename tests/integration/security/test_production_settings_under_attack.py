@@ -167,7 +167,8 @@ def spoil(meddler: Meddler, fault: Callable[[bytes], list[bytes]], machines: lis
     """Tamper with one frame, and wait until a node closes the connection for failed decryption."""
     before = sum(ask(machines, undecrypted))
     meddler.faults[:] = [fault]
-    return eventually(lambda: sum(ask(machines, undecrypted)) > before)
+    # Give up early, so that the caller has time to try another frame.
+    return eventually(lambda: sum(ask(machines, undecrypted)) > before, within=15)
 
 
 def start(stack: ExitStack, directory: Path) -> list[Machine]:

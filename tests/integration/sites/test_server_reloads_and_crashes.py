@@ -292,7 +292,7 @@ def test_node_starting_during_server_shutdown_still_leaves_cluster(tmp_path: Pat
         with started(site):
             eventually(site.workers, pause=0.01)
             site.server.stop(WITHIN)
-            eventually(lambda: peer.client.statuses().get("site") == "inactive", within=10)
+            eventually(lambda: peer.client.statuses().get("site") == "inactive")
 
 
 def test_peer_receives_leave_even_if_relaying_web_process_stops_together_with_node(
@@ -319,7 +319,7 @@ def test_peer_receives_leave_even_if_relaying_web_process_stops_together_with_no
             other.signal_stop()
             site.server.wait_ended()
             assert "not_handed_over" not in site.server.tail()
-            eventually(lambda: peer.client.statuses()["site"] == "inactive", within=10)
+            eventually(lambda: peer.client.statuses()["site"] == "inactive")
     finally:
         site.kill()
 
@@ -338,7 +338,7 @@ def test_node_stopped_while_connecting_to_bootstrap_peer_still_leaves_cluster(
         with started(site):
             eventually(lambda: network.open_links, pause=0.01)
             site.server.stop(WITHIN)
-            eventually(lambda: peer.client.statuses().get("site") == "inactive", within=10)
+            eventually(lambda: peer.client.statuses().get("site") == "inactive")
 
 
 def test_site_reads_from_database_when_node_fails_to_start(tmp_path: Path) -> None:

@@ -17,9 +17,12 @@ from tests.support.multi_process_node import ScaledNode
 from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port
 from tests.support.postgres import Postgres
-from tests.support.waiting import eventually
+from tests.support.waiting import PROMPTLY, eventually
 
 pytestmark = pytest.mark.full
+
+STOPS_WITHIN = 8.0
+"""The five seconds in which a node must exit, plus a margin for a busy machine."""
 
 
 @pytest.fixture
@@ -56,7 +59,7 @@ def test_node_reports_hanging_database_and_keeps_gossiping(
         # Write only on the peer. The node must notice the hang without any client write of its own.
         peer.client.set("from-peer", 1)
         eventually(lambda: node.client.read("from-peer").status == 200)
-        eventually(lambda: not node.client.is_ready())
+        eventually(lambda: not node.client.is_ready(), within=PROMPTLY)
         (reason,) = node.client.health()["reasons"]
         assert reason.startswith("journal: the store has not answered since 20")
         asked = monotonic()
@@ -92,7 +95,7 @@ def test_node_stops_promptly_while_database_hangs(
         for ask in (lambda: node.client.post("under-way", 1), log_in):
             threading.Thread(target=ignoring_all, args=(ask,), daemon=True).start()
         eventually(lambda: "gossip_writes_waiting 1" in node.client.get("/metrics").body.decode())
-        node.stop(within=6)
+        node.stop(within=STOPS_WITHIN)
 
 
 def test_web_process_reports_hanging_database_and_worker_stops_promptly(
@@ -114,9 +117,9 @@ def test_web_process_reports_hanging_database_and_worker_stops_promptly(
         eventually(client.is_ready)
         assert client.read("under-way").json["data"] == 1
         with hanging(postgres_server):
-            worker.stop(within=6)
+            worker.stop(within=STOPS_WITHIN)
             # The restarted worker acquires the lease and then hangs on its first database query. It
             # must still stop in time.
             worker.start()
             eventually(lambda: "event=lease_taken" in worker.tail().rpartition("event=node")[2])
-            worker.stop(within=6)
+            worker.stop(within=STOPS_WITHIN)

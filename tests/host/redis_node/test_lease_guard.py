@@ -7,11 +7,12 @@ from redis.asyncio import Redis
 from structlog.testing import capture_logs
 
 from gossip.host.redis.lease import Lease
-from gossip.host.redis.lease_guard import TRUSTED, LeaseGuard
+from gossip.host.redis.lease_guard import RENEWALS, TRUSTED, LeaseGuard
 from gossip.runtime.interfaces import TakenOver
 from gossip.utils.log import Outage
+from tests.support.loop_clock import advance_clock
 from tests.support.redis_server import Valkey
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 EPOCH = 7
 TERM = 30.0
@@ -80,13 +81,21 @@ async def test_worker_confirms_through_redis_that_it_is_still_active_while_datab
     assert await redis.get("{p}:place") == b"place"
 
 
+@pytest.fixture
+def long_redis_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make a call to a hanging Redis outlast the test's deadline."""
+    monkeypatch.setattr("gossip.conf.backends.SERVER_TIMEOUT", 10 * DEADLINE)
+    monkeypatch.setattr("gossip.host.redis.client.CALL_TIMEOUT", 10 * DEADLINE)
+
+
+@pytest.mark.usefixtures("long_redis_timeouts")
 async def test_worker_confirms_through_database_that_it_is_still_active_while_redis_hangs(
     world: World, server: Valkey
 ) -> None:
     with server.paused():
         for _ in range(20):
             world.now += TERM
-            async with asyncio.timeout(0.5):
+            async with asyncio.timeout(DEADLINE):
                 await world.guard.check()
             assert not world.guard.late
 
@@ -161,18 +170,24 @@ async def test_worker_detects_takeover_through_database_while_redis_is_down(
         server.start()
 
 
+@pytest.mark.usefixtures("long_redis_timeouts")
 async def test_worker_renews_lease_until_another_worker_takes_over(redis: Redis) -> None:
-    world = World(redis, term=0.3)
+    async def skip_to_next_renewal() -> None:
+        advance_clock(TERM / RENEWALS)
+        await asyncio.sleep(0.05)
+
+    world = World(redis)
     assert await world.lease.acquire()
     running = asyncio.create_task(world.guard.run())
     await until(lambda: world.announced)
     for _ in range(3):
         await redis.delete("{p}:place")
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(10 * DEADLINE):
             while not await redis.exists("{p}:place"):
-                await asyncio.sleep(0.01)
+                await skip_to_next_renewal()
     assert not running.done()
     assert world.announced == [b"place"]
     await redis.set("{p}:lease", "another")
+    await skip_to_next_renewal()
     with pytest.raises(TakenOver):
-        await asyncio.wait_for(running, 5)
+        await asyncio.wait_for(running, DEADLINE)

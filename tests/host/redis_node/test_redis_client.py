@@ -9,7 +9,13 @@ from pathlib import Path
 import pytest
 from redis.asyncio import Redis
 
-from gossip.host.redis.client import RedisUnavailable, Script, open_redis, redis_timeout
+from gossip.host.redis.client import (
+    CALL_TIMEOUT,
+    RedisUnavailable,
+    Script,
+    open_redis,
+    redis_timeout,
+)
 from tests.support.certificate import certified
 from tests.support.ports import free_port
 from tests.support.redis_server import Valkey, replicated, valkey
@@ -118,7 +124,9 @@ async def test_call_to_hanging_server_times_out(server: Valkey) -> None:
             assert await redis.ping()
 
 
-async def test_redis_timeout_context_manager_raises_after_two_seconds() -> None:
+async def test_redis_timeout_context_manager_raises_after_two_seconds(monkeypatch) -> None:
+    # Restore the real timeout, which conftest.py lengthens.
+    monkeypatch.setattr("gossip.host.redis.client.CALL_TIMEOUT", CALL_TIMEOUT)
     with pytest.raises(RedisUnavailable, match="did not answer within 2 seconds"):
         async with asyncio.timeout(GENEROUS), redis_timeout():
             await asyncio.Event().wait()

@@ -18,8 +18,9 @@ from gossip.host.redis import server as redis_server
 from gossip.host.redis.client import open_redis
 from gossip.host.redis.server import SOCKET, local_redis, socket_url
 from gossip.utils.unix_sockets import LONGEST_PATH
+from tests.support.loop_clock import advance_clock
 from tests.support.node_process import has_ended, suspend
-from tests.support.waiting import eventually, until
+from tests.support.waiting import DEADLINE, eventually, until
 
 
 @pytest.fixture
@@ -143,8 +144,17 @@ async def test_server_that_exits_immediately_raises_configuration_error(
 async def test_unresponsive_server_is_stopped_and_raises_configuration_error(
     data_dir: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(redis_server, "START_WITHIN", 0.5)
+    monkeypatch.setattr(redis_server, "START_WITHIN", 10 * DEADLINE)
     started = put_in_path(tmp_path, monkeypatch, "exec sleep 60")
+
+    async def probe_and_time_out(directory: Path) -> bool:
+        responded = await responds(directory)
+        if started.exists() and started.read_text().strip():
+            advance_clock(redis_server.START_WITHIN)
+        return responded
+
+    responds = redis_server._responds
+    monkeypatch.setattr(redis_server, "_responds", probe_and_time_out)
     with pytest.raises(ConfigurationError, match="did not start"):
         async with local_redis(data_dir):
             pass
@@ -171,7 +181,7 @@ async def test_cancelled_start_leaves_no_server_running(
             pass
 
     starting = asyncio.create_task(start())
-    await until(lambda: started.exists() and started.read_text().strip(), 5)
+    await until(lambda: started.exists() and started.read_text().strip())
     starting.cancel()
     await asyncio.wait((starting,))
     assert starting.cancelled()

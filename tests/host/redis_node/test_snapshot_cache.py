@@ -8,6 +8,7 @@ import pytest
 from django.conf import settings
 from django.core.cache import caches
 
+from gossip.core.health import Problem
 from gossip.core.members.record import PeerRecord
 from gossip.host.redis import snapshot_cache
 from gossip.host.redis.cache import JsonSerializer
@@ -30,6 +31,7 @@ async def engine(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Engine]:
     monkeypatch.setattr(snapshot_cache, "POLL_INTERVAL", 0.001)
     monkeypatch.setattr(snapshot_cache, "LOCAL_POLL_INTERVAL", 0.001)
     monkeypatch.setattr(snapshot_cache, "REFRESH", 3600.0)
+    monkeypatch.setattr(snapshot_cache, "REST", 0)
     caches["node"].delete("view")
     made = Engine(memory_components(Past(), interval=3600.0))
     await made.prepare()
@@ -64,6 +66,8 @@ async def test_member_change_is_cached_without_waiting_for_gossip_round(engine: 
 async def test_unchanged_snapshot_is_rewritten_only_after_refresh_interval(
     engine: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    # The snapshot includes the health warnings, so it changes when the node finishes starting.
+    await until(lambda: Problem.STARTING not in engine.reasons)
     async with snapshot_cache.publish_snapshots(settings.GOSSIP, engine, polls := PollCounter()):
         await polls.some()
         assert caches["node"].delete("view")
@@ -88,7 +92,6 @@ async def test_snapshot_publisher_uses_local_poll_interval_without_redis(
     engine, monkeypatch
 ) -> None:
     monkeypatch.setattr(snapshot_cache, "LOCAL_POLL_INTERVAL", 600.0)
-    monkeypatch.setattr(snapshot_cache, "REST", 0)
     async with snapshot_cache.publish_snapshots(settings.GOSSIP, engine, polls := PollCounter()):
         await until(lambda: caches["node"].get("view"))
         await asyncio.sleep(0.1)

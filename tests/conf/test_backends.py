@@ -112,6 +112,9 @@ async def test_cache_and_channel_layer_work_after_sentinel_failover(tmp_path: Pa
         await both_work(url)
         master.kill()
         eventually(lambda: sentinel.call("SENTINEL MASTER", "main")["port"] == replica.port)
+        # With its short timeout, the Sentinel may briefly consider the new primary to be down too.
+        sentinel.call("SENTINEL", "SET", "main", "down-after-milliseconds", "600000")
+        eventually(lambda: "_down" not in str(sentinel.call("SENTINEL MASTER", "main")["flags"]))
         await both_work(url)
 
 

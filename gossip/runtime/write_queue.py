@@ -139,7 +139,7 @@ class WriteQueue:
             small = len(writes[0].value or b"") <= SMALL_VALUE
         else:
             small = len(writes) <= SMALL_KEYS and batch_size(writes) <= _LIMITS.value
-        # A small write must not overtake an earlier write of the same key, so it queues behind it.
+        # A small write queues behind an earlier single write of its key, to keep their order.
         if small and not (self._queued and any(each.key in self._queued for each in writes)):
             reply = await self._replies[self._submit_batch(writes, wanted)]
         else:
@@ -209,6 +209,10 @@ class WriteQueue:
             async with self._large_lock if alone else self._slot(writes):
                 if alone:
                     await self._let_links_drain(PAUSE * weight / _LIMITS.batch_bytes)
+                    if any(each.key in self._queued for each in writes):
+                        # Let the earlier single writes of these keys go first.
+                        async with self._large_value_slots:
+                            pass
                 reply = await self._commit(self._submit_batch(writes, copies))
             return await reply
         finally:

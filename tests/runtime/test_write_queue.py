@@ -111,7 +111,8 @@ async def test_small_write_and_batch_overtake_burst_of_large_single_writes():
     submitted = []
     queue = WriteQueue(submitted.append, lambda _: None, lambda: False, max_pending=1_000)
     large = [KeyWrite(f"k{number}", b"1" * 100_000) for number in range(20)]
-    requests = [*((write,) for write in large), (KeyWrite("small", b"1"),), tuple(large[:2])]
+    batch = tuple(KeyWrite(key, b"1" * 100_000) for key in "ab")
+    requests = [*((write,) for write in large), (KeyWrite("small", b"1"),), batch]
     tasks = [asyncio.create_task(queue.write(writes, copies=2)) for writes in requests]
     await asyncio.sleep(0)
     assert [event.writes for event in submitted] == requests[:8] + requests[-2:]

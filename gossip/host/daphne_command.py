@@ -42,7 +42,9 @@ def refuse_unrecognized() -> None:
     If Daphne moved its command out of `daphne.cli`, it would otherwise serve without our limits.
     """
     modules = (frame.f_globals.get("__package__") or "" for frame, _ in traceback.walk_stack(None))
-    if any(name.partition(".")[0] == "daphne" for name in modules) and not is_tested():
+    # Daphne's `runserver` also imports the application, but it is only a development server.
+    commands = (name for name in modules if not name.startswith("daphne.management"))
+    if any(name.partition(".")[0] == "daphne" for name in commands) and not is_tested():
         error = server_internals.unsupported("daphne", "the command in daphne.cli")
         raise SystemExit(f"gossipnode: {error}")
 

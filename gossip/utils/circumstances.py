@@ -89,7 +89,8 @@ def is_tested() -> bool:
     # Every test run has the documented `mail.outbox`, but so does a site that uses the in-memory
     # email backend. Only the private attribute tells them apart, so refuse to guess without it.
     setup = getattr(django, "setup_test_environment", None)
-    if setup and hasattr(sys.modules.get("django.core.mail"), "outbox"):
+    is_original = getattr(setup, "__module__", "") == "django.test.utils"
+    if setup and is_original and hasattr(sys.modules.get("django.core.mail"), "outbox"):
         names = inspect.unwrap(setup).__code__.co_names
         if "_TestState" not in names or "saved_data" not in names:
             raise ImproperlyConfigured(

@@ -22,3 +22,11 @@ def test_renamed_daphne_cli_prevents_startup(tmp_path):
         assert process.wait() == 1
     [line] = process.lines
     assert "pip install daphne==" in line
+
+
+def test_runserver_module_of_daphne_can_load_application(tmp_path):
+    program = (
+        "from daphne.management.commands.runserver import get_default_application\n"
+        "print(type(get_default_application()).__name__)"
+    )
+    assert NodeProcess(free_port(), tmp_path / "n").run(program) == ["NodeApplication"]

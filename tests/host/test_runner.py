@@ -257,6 +257,7 @@ async def test_hanging_stop_times_out_with_node_failed_error(
         yield
         await asyncio.Event().wait()
 
+    assert running_nodes.STOP_WITHIN < 5
     monkeypatch.setattr(running_nodes, "STOP_WITHIN", 1.0)
     runner = Runner(settings, Role.SERVER, server=server())
     task = asyncio.create_task(runner.run())

@@ -24,7 +24,7 @@ from tests.support.long_timeouts import LONG_TIMEOUTS
 from tests.support.multi_process_node import PlainNode, ScaledNode
 from tests.support.node_client import Client, Peer, dialed
 from tests.support.ports import free_port
-from tests.support.waiting import DEADLINE, eventually, expired
+from tests.support.waiting import DEADLINE, PROMPTLY, eventually, expired
 
 INTERVAL, HEARTBEAT, SUSPICION, CLEANUP = 0.1, 0.25, 4.0, 4.0
 HISTORY = 100
@@ -320,7 +320,7 @@ def test_a_silent_peer_is_suspected_after_the_suspicion_timeout(
         first, began = node.clients[0], time.monotonic()
         with dialed(first.port, "silent", reads=False) as peer:
             peer.join()
-            eventually(lambda: first.statuses() == {"silent": "suspected"})
+            eventually(lambda: first.statuses() == {"silent": "suspected"}, within=PROMPTLY)
             assert time.monotonic() - began >= SUSPICION
 
 
@@ -334,7 +334,8 @@ def test_an_inactive_peer_is_removed_after_the_cleanup_timeout(
             began = time.monotonic()
             peer.send("leave", {"reason": "shutdown"})
             # The peer must have left, because a peer that fails stays in the list as `lost`.
-            eventually(lambda: "gone" not in first.statuses())
+            # Stop waiting before the default timeout of 60 seconds would expire.
+            eventually(lambda: "gone" not in first.statuses(), within=45)
         assert time.monotonic() - began >= CLEANUP
 
 
@@ -365,7 +366,7 @@ def test_paused_node_is_suspected_after_timeout_and_crashed_node_sooner(tmp_path
         watched.kill()
         eventually(lambda: node.statuses() == {"second": "suspected"}, within=SUSPICION / 2)
         assert node.stats()["totalPeers"] == 1
-        eventually(lambda: node.statuses() == {"second": "lost"})
+        eventually(lambda: node.statuses() == {"second": "lost"}, within=PROMPTLY)
         assert (node.stats()["totalPeers"], list(listed(node))) == (0, ["first"])
 
         with specified(node, "witness") as peer:

@@ -9,7 +9,7 @@ from tests.support.cluster import Cluster
 from tests.support.long_timeouts import LONG_TIMEOUTS
 from tests.support.marks import mostly_full
 from tests.support.node_process import Launch
-from tests.support.waiting import eventually
+from tests.support.waiting import DEADLINE, eventually
 
 # After shutting down, uvicorn raises the signal again, so its exit status shows SIGTERM.
 EXIT_CODES = {Launch.RUNGOSSIP: 0, Launch.DAPHNE: 0, Launch.UVICORN: -signal.SIGTERM}
@@ -34,7 +34,8 @@ def test_node_joins_replicates_stops_and_rejoins_with_every_launch_method(
         eventually(lambda: right.client.read("key").status == 200)
         left_id = left.client.node_id()
 
-        assert left.stop() == EXIT_CODES[launch]
+        # No step of the shutdown may wait until its long timeout expires.
+        assert left.stop(within=DEADLINE / 2) == EXIT_CODES[launch]
         eventually(lambda: right.client.statuses().get(left_id) == "inactive")
 
         # The first start has tested a new interpreter, so restart in a fork, which is faster.

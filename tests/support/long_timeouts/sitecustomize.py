@@ -10,14 +10,18 @@ SECONDS = 100.0
 """This is shorter than the tests' deadline, so that a node that hangs still logs the reason."""
 
 TIMEOUTS = {
+    "gossip.conf.backends": ["SERVER_TIMEOUT"],
+    "gossip.dashboard.views": ["WITHIN"],
     "gossip.host.development": ["START_WITHIN"],
     "gossip.host.embedded": ["START_TIMEOUT"],
     "gossip.host.redis.client": ["CALL_TIMEOUT"],
     "gossip.host.runner": ["STOP_WITHIN"],
     "gossip.rpc.client": ["CONNECT_WITHIN", "RESPONSE_TIMEOUT"],
+    "gossip.rpc.remote": ["BLOCK_WITHIN"],
     "gossip.runtime.connections": ["CLOSE_WITHIN"],
     "gossip.runtime.driver": ["CLOSE_WITHIN"],
     "gossip.runtime.engine": ["LEAVE_WITHIN"],
+    "gossip.services.dispatch": ["TIMEOUT"],
 }
 
 

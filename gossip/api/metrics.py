@@ -62,16 +62,23 @@ class _Snapshot(NamedTuple):
     silent: list[MemberView]
     connected: list[MemberView]
     vitals: Vitals
-    crashes: int
+    crashes: int | None
 
 
 async def _read() -> _Snapshot:
     silent, connected = await find_members(_SILENT), await find_members(_CONNECTED)
-    starts = await services.ahistory("started", limit=_MAX_STARTS)
-    # The record of a start has a detail only if the previous run didn't shut down cleanly.
-    crashes = sum(time.time() - each.at / 1000 < _CRASH_WINDOW for each in starts if each.detail)
     overview, vitals = await services.aoverview(), await services.avitals()
-    return _Snapshot(overview, silent, connected, vitals, crashes)
+    return _Snapshot(overview, silent, connected, vitals, await _recent_crashes())
+
+
+async def _recent_crashes() -> int | None:
+    """Count the node's recent crashes, or return None while no worker can provide the history."""
+    try:
+        starts = await services.ahistory("started", limit=_MAX_STARTS)
+    except services.Unavailable:
+        return None
+    # The record of a start has a detail only if the previous run didn't shut down cleanly.
+    return sum(time.time() - each.at / 1000 < _CRASH_WINDOW for each in starts if each.detail)
 
 
 def _registry(snapshot: _Snapshot) -> CollectorRegistry:
@@ -387,7 +394,7 @@ def _runtime_metrics(vitals: Vitals) -> Iterator[Metric]:
         yield zeros
 
 
-def _restart_metrics(crashes: int) -> Iterator[Metric]:
+def _restart_metrics(crashes: int | None) -> Iterator[Metric]:
     from prometheus_client.core import GaugeMetricFamily
 
     text = "Starts of the node in the last 30 minutes that didn't follow a clean shutdown."

@@ -56,7 +56,8 @@ def test_node_that_connects_to_itself_disconnects_and_rarely_retries() -> None:
     searching = host.node.overview(host.clock()).stats.dials
     cluster.run(30)
     own = host.node.overview(host.clock())
-    assert [noticed.host for noticed in cluster.notices(NoticeKind.OWN_URL)] == ["n000"]
+    # The first node may list its own public URL, so that is no reason for advice.
+    assert not list(cluster.notices(NoticeKind.OWN_URL))
     assert own.links == 1
     assert own.stats.dials - searching <= 6
     assert "n000" not in cluster.statuses("n000")

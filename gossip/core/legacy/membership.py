@@ -203,22 +203,17 @@ class LegacyNodes:
 
         The peer can then rejoin with its real ID instead of our placeholder.
         """
-        for other in self._context.links.to(link.peer or ""):
-            self._context.close(other, CloseCode.GOODBYE, "you have another id now")
-        if (member := self._table.get(link.peer or "")) is not None:
+        member = self._drop_placeholder(link.peer or "")
+        if member is not None and member.url is not None:
+            self._dials.hint(member.url, node_id, loopback=member.loopback)
+
+    def _drop_placeholder(self, name: str) -> Member | None:
+        """Close the connections of a placeholder member, and remove and return that member."""
+        for link in self._context.links.to(name):
+            self._context.close(link, CloseCode.GOODBYE, "you have another id now")
+        if (member := self._table.get(name)) is not None:
             self._table.drop(member)
-            if member.url is not None:
-                self._dials.hint(member.url, node_id, loopback=member.loopback)
-
-    def _forget_unnamed(self, successor: PeerRecord) -> None:
-        """Remove the placeholder member left over from when the joining node had no ID.
-
-        The placeholder is found by the node's address, and is kept if it is still connected.
-        """
-        if successor.gossip_endpoint is not None:
-            member = self._table.get(name_at(successor.gossip_endpoint))
-            if member is not None and not self._context.links.linked(member.record.node_id):
-                self._table.drop(member)
+        return member
 
     def _join(self, link: Link, message: Envelope, record: PeerRecord) -> None:
         """Handle a legacy `join`, which is either the peer's own or forwarded from another node."""
@@ -295,7 +290,10 @@ class LegacyNodes:
         List only peers that respond to us, because the receiver couldn't tell which members we know
         only from second-hand information.
         """
-        self._forget_unnamed(record)
+        if record.gossip_endpoint is not None and not is_unnamed(record.node_id):
+            # The node may have had no ID when it first joined. Remove its placeholder even if that
+            # is still connected, because a legacy node sends only on its newest connection.
+            self._drop_placeholder(name_at(record.gossip_endpoint))
         peers = (self._table.get(each.peer or "") for each in self._context.links.best())
         others = [member.record for member in peers if member is not None and member.responsive]
         others = [other for other in others if not (link.native and other.native)]

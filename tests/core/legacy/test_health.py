@@ -8,7 +8,7 @@ from gossip.core.effects import Effect, NoticeKind
 from gossip.core.events import Fetched, FrameReceived, LinkClosed, LinkId, Resumed, TimerFired
 from gossip.core.limits import Limits
 from gossip.core.wire.fields import to_json
-from tests.support.core_harness import Subject, dials, notices, pushed
+from tests.support.core_harness import Subject, closed, dials, notices, pushed
 from tests.support.frames import endpoint, heartbeat, legacy_join
 from tests.support.legacy_state import STATE, counting, fetches, keys, known, state
 
@@ -152,6 +152,20 @@ def test_joining_node_replaces_unidentified_legacy_member_at_same_address(
     subject.lose(1)
     join(subject, 2, "p")
     assert subject.statuses() == {"p": "active"}
+
+
+def test_join_with_real_id_replaces_placeholder_that_is_still_connected() -> None:
+    """A legacy node sends only on its newest connection, so the old one stays open but silent."""
+    subject = nameless()
+    assert closed(subject.legacy(2, "p")).keys() == {1}
+    assert subject.statuses() == {"p": "active"}
+
+
+def test_second_connection_of_legacy_node_without_id_keeps_placeholder() -> None:
+    subject = nameless()
+    before = subject.statuses()
+    assert closed(subject.legacy(2, "unknown-node", gossipEndpoint=endpoint("p"))) == {}
+    assert subject.statuses() == before
 
 
 # Legacy nodes on another machine that announce the default localhost address

@@ -215,6 +215,18 @@ class LegacyNodes:
             self._table.drop(member)
         return member
 
+    def _forget_unnamed(self, successor: PeerRecord) -> None:
+        """Remove the placeholder member left over from when the joining node had no ID.
+
+        The placeholder may still be connected, because a legacy node sends only on its newest
+        connection. Keep it if its URL has another path, as another node behind the same proxy does.
+        """
+        url = successor.gossip_endpoint
+        if url is not None and (member := self._table.get(name := name_at(url))) is not None:
+            same = member.record.gossip_endpoint == url and successor.node_id != name
+            if same or not self._context.links.linked(name):
+                self._drop_placeholder(name)
+
     def _join(self, link: Link, message: Envelope, record: PeerRecord) -> None:
         """Handle a legacy `join`, which is either the peer's own or forwarded from another node."""
         if link.peer is None:
@@ -290,10 +302,7 @@ class LegacyNodes:
         List only peers that respond to us, because the receiver couldn't tell which members we know
         only from second-hand information.
         """
-        if record.gossip_endpoint is not None and not is_unnamed(record.node_id):
-            # The node may have had no ID when it first joined. Remove its placeholder even if that
-            # is still connected, because a legacy node sends only on its newest connection.
-            self._drop_placeholder(name_at(record.gossip_endpoint))
+        self._forget_unnamed(record)
         peers = (self._table.get(each.peer or "") for each in self._context.links.best())
         others = [member.record for member in peers if member is not None and member.responsive]
         others = [other for other in others if not (link.native and other.native)]

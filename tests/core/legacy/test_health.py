@@ -161,6 +161,13 @@ def test_join_with_real_id_replaces_placeholder_that_is_still_connected() -> Non
     assert subject.statuses() == {"p": "active"}
 
 
+def test_join_at_other_path_of_same_host_keeps_connected_placeholder() -> None:
+    subject = Subject()
+    subject.legacy(1, "unknown-node", gossipEndpoint="ws://proxy.example/a/ws")
+    assert closed(subject.legacy(2, "p", gossipEndpoint="ws://proxy.example/b/ws")) == {}
+    assert subject.statuses() == {"unknown-node proxy.example": "active", "p": "active"}
+
+
 def test_second_connection_of_legacy_node_without_id_keeps_placeholder() -> None:
     subject = nameless()
     before = subject.statuses()

@@ -52,6 +52,8 @@ class Vacancy:
         self._redis = redis
         self._own_redis = own_redis
         self._last = lease.LastWorker(inf, 0, None)
+        self._free_from = -inf
+        """The time from which a missing lease means that the node has no worker."""
         self._warned = False
         self.worker_seen = False
         """Whether a worker has been found, even if it has stopped since then."""
@@ -119,11 +121,19 @@ class Vacancy:
         if self.worker_seen:
             return False
         before = self._last.lease_left
-        self._last = await lease.last_worker(self._redis, self._settings.redis_prefix)
+        try:
+            self._last = await lease.last_worker(self._redis, self._settings.redis_prefix)
+        except RedisUnavailable:
+            self._free_from = inf
+            raise
+        # Redis may have lost the lease during an outage. Give a running worker time to reacquire
+        # it, as a standby does.
+        grace = lease.GRACE * self._settings.lease_term / 1000
+        self._free_from = min(self._free_from, monotonic() + grace)
         # A killed worker's lease remains until it expires, so only a renewal proves that a worker
         # is running on another machine.
         self.worker_seen = self._last.lease_left > before
-        return not self._last.lease_left
+        return not self._last.lease_left and monotonic() >= self._free_from
 
     def _doubt(self) -> str:
         """Return why our database may not be the node's, or "" if it is. This method blocks."""

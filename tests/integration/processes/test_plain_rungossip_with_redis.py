@@ -205,6 +205,20 @@ def test_rungossip_leaves_node_to_worker_that_also_waits_for_redis(node):
     assert not web.epoch
 
 
+def test_rungossip_lets_running_worker_reclaim_lease_that_redis_lost(node, tmp_path):
+    # With this term, the worker renews its lease much less often than the web process polls.
+    node.settings |= {"NODE_ID": "ours", "GOSSIP_LEASE_TERM": "18000"}
+    worker = node.rungossip("--no-web")
+    logged(worker, "ready")
+    node.redis.kill()
+    web = node.rungossip(GOSSIP_DATA_DIR=str(tmp_path / "empty"))
+    logged(web, "lease_failing")
+    node.redis.start()
+    eventually(lambda: web.epoch or events(web, "store_differs"))
+    assert not web.epoch
+    assert worker.is_running
+
+
 @pytest.mark.parametrize("count", [1, 2])
 def test_web_process_that_started_first_hands_node_to_worker_at_restart(node, count):
     # Start Redis last, so that the web processes race for the lease.

@@ -40,6 +40,10 @@ class _Write(parsers.WriteOptions, forbid_unknown_fields=True, kw_only=True):
     delete: bool = False
 
 
+class _InvalidTtl(EntryFault):
+    hint = parsers.TTL_HINT
+
+
 class _Keyed(msgspec.Struct):
     key: str
     value: msgspec.Raw = msgspec.Raw()
@@ -79,7 +83,8 @@ def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
             only_if = None if version is msgspec.UNSET else parsers.at_version(version)
         except (*_MALFORMED, ParseError) as error:
             problem = f"invalid `writes[{index}]`: {parsers.describe_error(error, _Write)}"
-            raise EntryFault("batch", problem, _key(text)) from None
+            fault = _InvalidTtl if parsers.is_about_ttl(error) else EntryFault
+            raise fault("batch", problem, _key(text)) from None
         yield services.Write(
             parsed.key,
             parsed.value or msgspec.UNSET,

@@ -87,8 +87,11 @@ _decode_write = msgspec.json.Decoder(WriteBody).decode
 _decode_text = msgspec.json.Decoder(str).decode
 
 
+TTL_HINT = "A `ttl` must be a number of seconds, such as 60, without quotes or a unit."
+
+
 class _InvalidTtl(ParseError):
-    hint = "A `ttl` must be a number of seconds, such as 60, without quotes or a unit."
+    hint = TTL_HINT
 
 
 class _InvalidWrite(ParseError):
@@ -175,13 +178,16 @@ def decoded(text: bytes, decode: Callable[[bytes], T], *shapes: type[msgspec.Str
     try:
         return decode(text)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        parse_error = _InvalidWrite if WriteBody in shapes else ParseError
-        # msgspec gives the path of the invalid field only in its message.
-        if str(error).endswith("`$.ttl`"):
-            parse_error = _InvalidTtl
+        other = _InvalidWrite if WriteBody in shapes else ParseError
+        parse_error = _InvalidTtl if is_about_ttl(error) else other
         raise parse_error(f"Invalid request body: {describe_error(error, *shapes)}") from None
     except RecursionError:
         raise ParseError(f"A value is nested deeper than {LIMITS.depth}") from None
+
+
+def is_about_ttl(error: Exception) -> bool:
+    """Return True if msgspec rejected the `ttl` field. It names the field only in its message."""
+    return str(error).endswith("`$.ttl`")
 
 
 def describe_error(error: Exception, *shapes: type[msgspec.Struct]) -> str:

@@ -106,6 +106,11 @@ async def test_hint_says_when_disk_is_full(
         ("PUT /gossip/data/k?ttl=60s", {"json": 1}, "of seconds"),
         ("POST /gossip/data", {"json": {"value": 1}}, '{"key": "banner"'),
         ("GET /gossip/data", {"headers": {"Host": "other.example:3001"}}, "without the port"),
+        (
+            "POST /gossip/batch",
+            {"json": {"writes": [{"key": "k", "value": 1, "ttl": "60s"}]}},
+            "of seconds",
+        ),
     ],
 )
 async def test_hint_gives_remedy_for_common_mistake(

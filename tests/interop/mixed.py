@@ -6,6 +6,7 @@ The fake nodes run in the test's event loop, and the native nodes run as separat
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from typing import Any, TypeVar
 
 from tests.interop.double.double import Double
@@ -17,15 +18,16 @@ from tests.support.waiting import DEADLINE, eventually
 
 T = TypeVar("T")
 
-TIMERS = Timers().scaled(1 / 25)
+TIMERS = replace(Timers().scaled(1 / 25), suspicion=5.0, cleanup=7.0)
 """Timers that run 25 times faster than the defaults. `SETTINGS` applies them to native nodes.
 
-Delays that a native node has no setting for keep their normal length.
+The suspicion and cleanup timeouts are shortened less, so that they don't expire when the processes
+are paused for a second. Delays that a native node has no setting for keep their normal length.
 """
-TWO_MINUTES = 24
-"""The number of gossip rounds in two minutes at the default interval.
+IDLE_ROUNDS = round(2 * TIMERS.cleanup / TIMERS.interval)
+"""The number of gossip rounds for which a test watches an idle cluster.
 
-That is long enough for a legacy node to reconnect four times, and to remove a silent peer.
+That is long enough for a legacy node to reconnect several times, and to remove a silent peer.
 """
 
 

@@ -16,8 +16,8 @@ import pytest_asyncio
 
 from tests.interop.double.double import Double
 from tests.interop.mixed import (
+    IDLE_ROUNDS,
     SETTINGS,
-    TWO_MINUTES,
     active,
     agree,
     data,
@@ -154,7 +154,7 @@ async def test_idle_mixed_cluster_opens_no_connections_and_changes_no_versions(
     mixed: Mixed,
 ) -> None:
     await soon(mixed.is_whole)
-    await soon(lambda: mixed.ours[0].stats()["gossipRounds"] >= TWO_MINUTES)
+    await soon(lambda: mixed.ours[0].stats()["gossipRounds"] >= IDLE_ROUNDS)
     await asyncio.to_thread(mixed.ours[0].set, "idle", 1)
     await soon(lambda: "idle" in agree(mixed.everybody))
     before = [await asyncio.to_thread(client.stats) for client in mixed.ours]
@@ -163,7 +163,7 @@ async def test_idle_mixed_cluster_opens_no_connections_and_changes_no_versions(
 
     def over() -> bool:
         stats = mixed.ours[0].stats()
-        return bool(stats["gossipRounds"] >= before[0]["gossipRounds"] + TWO_MINUTES)
+        return bool(stats["gossipRounds"] >= before[0]["gossipRounds"] + IDLE_ROUNDS)
 
     await soon(over)
     for client, earlier in zip(mixed.ours, before, strict=True):

@@ -9,9 +9,9 @@ import pytest
 from tests.interop.double.double import Double
 from tests.interop.double.settings import Settings
 from tests.interop.mixed import (
+    IDLE_ROUNDS,
     SETTINGS,
     TIMERS,
-    TWO_MINUTES,
     active,
     agree,
     legacy,
@@ -52,7 +52,7 @@ async def test_gossipnodes_behind_nat_stay_active_without_reconnecting(tmp_path:
         await soon(lambda: len(agree([peer, *clients])) == 4)
 
         before = [await asyncio.to_thread(client.stats) for client in clients]
-        await soon(lambda: _rounds(clients[0]) >= before[0]["gossipRounds"] + TWO_MINUTES)
+        await soon(lambda: _rounds(clients[0]) >= before[0]["gossipRounds"] + IDLE_ROUNDS)
         assert await asyncio.to_thread(_all_list, peer, clients)
         for client, earlier in zip(clients, before, strict=True):
             stats = await asyncio.to_thread(client.stats)
@@ -93,7 +93,7 @@ async def test_legacy_node_behind_nat_sends_and_receives_writes(tmp_path: Path) 
         await soon(lambda: agree([peer, *clients]) == {"theirs": 1, "ours": 2})
 
         before = await asyncio.to_thread(_rounds, clients[0])
-        await soon(lambda: _rounds(clients[0]) >= before + TWO_MINUTES)
+        await soon(lambda: _rounds(clients[0]) >= before + IDLE_ROUNDS)
         for client in clients:
             assert await asyncio.to_thread(active, client) == (ids | {"hidden"}) - {
                 await asyncio.to_thread(client.node_id)

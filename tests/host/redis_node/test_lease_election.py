@@ -27,7 +27,7 @@ from gossip.stores.loading import begin_epoch
 from tests.stores.databases import execute
 from tests.support.redis_server import Valkey
 from tests.support.runtime_fakes import memory_components
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 EPOCH = 1
 
@@ -50,7 +50,7 @@ class World:
         self.served = self.election.lead(self.engine, EPOCH)
         await self.served.__aenter__()
         await self.engine.begin()
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(DEADLINE):
             while await self.find() is None:
                 await asyncio.sleep(0.01)
 
@@ -67,10 +67,16 @@ class World:
 
 
 @pytest.fixture
+def term() -> str:
+    """The lease term in milliseconds. It is long, so that a pause doesn't make the lease expire."""
+    return "60000"
+
+
+@pytest.fixture
 async def world(
-    server: Valkey, redis: Redis, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    server: Valkey, redis: Redis, term: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> AsyncIterator[World]:
-    variables = {"GOSSIP_REDIS_PREFIX": "p", "GOSSIP_LEASE_TERM": "1000", "GOSSIP_DATA_DIR": "."}
+    variables = {"GOSSIP_REDIS_PREFIX": "p", "GOSSIP_LEASE_TERM": term, "GOSSIP_DATA_DIR": "."}
     settings = load(variables | {"GOSSIP_REDIS_URL": server.url}, tmp_path)
     async with open_layer(settings) as layer:
         made = World(redis, layer, settings)
@@ -91,7 +97,10 @@ async def test_other_processes_find_active_worker_and_receive_its_status(world: 
     await upstream.close()
 
 
-@pytest.mark.parametrize("how", ["lease", "epoch"])
+# The worker notices the change when it next renews its lease, so a short term saves time.
+@pytest.mark.parametrize(
+    ("how", "term"), [("lease", "1000"), ("epoch", "1000")], ids=["lease", "epoch"]
+)
 async def test_worker_fails_if_another_worker_overwrites_its_lease_or_epoch_in_redis(
     world: World, how: str
 ) -> None:
@@ -100,7 +109,7 @@ async def test_worker_fails_if_another_worker_overwrites_its_lease_or_epoch_in_r
     else:
         await world.redis.set("{p}:epoch", EPOCH + 1)
     with pytest.raises(TakenOver):
-        await asyncio.wait_for(world.engine.wait_failed(), 5)
+        await asyncio.wait_for(world.engine.wait_failed(), DEADLINE)
 
 
 async def test_replaced_worker_refuses_reads(world: World, monkeypatch: pytest.MonkeyPatch) -> None:

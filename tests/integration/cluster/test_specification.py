@@ -352,6 +352,12 @@ def test_duplicate_message_id_is_ignored_until_evicted_from_history(first: Clien
 
 @pytest.mark.full
 def test_paused_node_is_suspected_after_timeout_and_crashed_node_sooner(tmp_path: Path) -> None:
+    # The suspicion timeout of `LONG_TIMEOUTS` is longer than this wait, so it can't be the cause.
+    with started(tmp_path / "long", SETTINGS) as (watching, watched):
+        watched.kill()
+        node = watching.clients[0]
+        eventually(lambda: node.statuses() == {"second": "suspected"}, within=PROMPTLY)
+
     with started(tmp_path, SETTINGS | SHORT_SUSPICION | SHORT_CLEANUP) as (watching, watched):
         node, processes = watching.clients[0], (*watched.web, *watched.workers)
         for process in processes:
@@ -364,7 +370,7 @@ def test_paused_node_is_suspected_after_timeout_and_crashed_node_sooner(tmp_path
         eventually(lambda: node.statuses() == {"second": "active"})
 
         watched.kill()
-        eventually(lambda: node.statuses() == {"second": "suspected"}, within=SUSPICION / 2)
+        eventually(lambda: node.statuses() == {"second": "suspected"})
         assert node.stats()["totalPeers"] == 1
         eventually(lambda: node.statuses() == {"second": "lost"}, within=PROMPTLY)
         assert (node.stats()["totalPeers"], list(listed(node))) == (0, ["first"])

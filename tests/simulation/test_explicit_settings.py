@@ -37,7 +37,11 @@ def suspected_by_all_others(cluster: Cluster) -> bool:
     )
 
 
-@pytest.mark.parametrize("unreachable", [(), (LAST,)], ids=["dialable", "behind NAT"])
+@pytest.mark.parametrize(
+    "unreachable",
+    [(), pytest.param((LAST,), marks=pytest.mark.full)],
+    ids=["dialable", "behind NAT"],
+)
 @pytest.mark.parametrize("fault", ["pause", "cut", "cut with resets"])
 def test_outage_shorter_than_suspicion_timeout_causes_no_suspicion(
     fault: str, unreachable: tuple[str]

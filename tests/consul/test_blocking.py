@@ -87,7 +87,7 @@ async def test_blocking_query_for_key_names_wakes_for_new_key_resembling_existin
     fake.hold(*(Entry(key, 5, b"1") for key in ("a/1", "bc", 'd\n"e')))
     [task] = await waiting(client, fake, "/v1/kv/?keys&separator=/")
     fake.hold(Entry(new, 6, b"1"))
-    assert len((await asyncio.wait_for(task, 10)).json()) == 4
+    assert len((await asyncio.wait_for(task, DEADLINE)).json()) == 4
 
 
 async def test_value_change_reruns_blocking_query_for_key_names_if_listing_is_large(

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from gossip.core.stats import MemberFilter, MemberView
 from gossip.testing.engine import diff_members
 from tests.support.fake_node import NOW, FakeNode
-from tests.support.waiting import until
+from tests.support.waiting import PROMPTLY, until
 
 
 @pytest.mark.parametrize(
@@ -148,7 +148,7 @@ class Cluster:
 
 
 async def hosts(query: "asyncio.Task[httpx.Response]") -> list[str]:
-    response = await asyncio.wait_for(query, 10)
+    response = await asyncio.wait_for(query, PROMPTLY)
     return [each["Service"]["Address"] for each in response.json()]
 
 

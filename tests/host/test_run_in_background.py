@@ -8,7 +8,7 @@ from structlog.testing import capture_logs
 from gossip import background
 from gossip.background import WithJobs, run_in_background
 from gossip.services import Unavailable
-from tests.stores.databases import until
+from tests.support.waiting import DEADLINE, until
 
 
 class Lifecycle:
@@ -90,7 +90,7 @@ async def test_job_is_restarted_after_awaiting_cancelled_task() -> None:
 
     living = WithJobs(Lifecycle([]))
     await living.begin()
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(DEADLINE):
         await done.wait()
     await living.finish()
 

@@ -29,7 +29,7 @@ from gossip.runtime.interfaces import EpochOver, NodeInterface
 from gossip.runtime.registry import running
 from gossip.stores.loading import begin_epoch
 from gossip.stores.lock import EngineLock
-from tests.support.waiting import DEADLINE, until
+from tests.support.waiting import DEADLINE, PROMPTLY, until
 
 
 @pytest.fixture
@@ -127,7 +127,7 @@ async def test_takeover_stops_old_node_without_losing_acknowledged_writes(
         ):
             await interface().write("k", b"2")
         with pytest.raises(EpochOver):
-            await asyncio.wait_for(task, 10)
+            await asyncio.wait_for(task, DEADLINE)
     async with started(settings):
         assert await interface().get("k") == written
 
@@ -275,7 +275,7 @@ async def test_worker_that_serves_no_http_stops_without_waiting_for_drain_time(
     task = asyncio.create_task(runner.run())
     await asyncio.wait_for(runner.started.wait(), DEADLINE)
     runner.stop(drain=True)
-    await asyncio.wait_for(task, 10)
+    await asyncio.wait_for(task, PROMPTLY)
     assert not registry.draining()
 
 
@@ -298,10 +298,11 @@ async def test_daphne_shutdown_aborts_startup_of_embedded_node(
 ) -> None:
     loading, ending = stall_loading(monkeypatch), asyncio.Event()
     monkeypatch.setattr("django.conf.settings.GOSSIP", settings)
+    monkeypatch.setattr("gossip.host.embedded.START_TIMEOUT", 2 * DEADLINE)
     living = asyncio.create_task(EmbeddedApplication(get_asgi_application()).run_until(ending))
     await asyncio.wait_for(loading.wait(), DEADLINE)
     ending.set()
-    await asyncio.wait_for(living, 10)
+    await asyncio.wait_for(living, DEADLINE)
     assert lock_is_free(settings)
 
 
@@ -340,7 +341,7 @@ async def test_site_serves_requests_after_node_startup_times_out(
     guest = EmbeddedApplication(site)
     living = asyncio.create_task(guest.run_until(ending))
     await asyncio.wait_for(loading.wait(), DEADLINE)
-    await asyncio.wait_for(guest({"type": "http"}, None, None), 10)
+    await asyncio.wait_for(guest({"type": "http"}, None, None), DEADLINE)
     assert served == ["http"]
     ending.set()
-    await asyncio.wait_for(living, 10)
+    await asyncio.wait_for(living, DEADLINE)

@@ -19,8 +19,8 @@ from gossip.signals import (
 )
 from gossip.testing import MemoryNode, memory_node
 from tests.api.conftest import FakeHandle
-from tests.stores.databases import until
 from tests.support.fake_node import FakeNode
+from tests.support.waiting import DEADLINE, until
 
 
 @pytest.fixture
@@ -142,8 +142,8 @@ async def test_receivers_get_existing_entries_and_members_if_node_starts_late(
 
 @pytest.mark.usefixtures("node")
 async def test_without_receivers_no_watch_is_opened() -> None:
-    await asyncio.wait_for(send_changes(), 5)
-    await asyncio.wait_for(send_messages(), 5)
+    await asyncio.wait_for(send_changes(), DEADLINE)
+    await asyncio.wait_for(send_messages(), DEADLINE)
 
 
 async def test_signals_are_sent_for_received_and_missed_messages(

@@ -156,7 +156,7 @@ async def test_slow_peer_does_not_delay_other_peers(world: World) -> None:
     await until(lambda: quick.frames == ["hello"])
     assert not flood.done()
     slow.reads.set()
-    await asyncio.wait_for(flood, 10)
+    await asyncio.wait_for(flood, DEADLINE)
 
 
 async def send_much(link: Link) -> None:
@@ -183,21 +183,21 @@ async def test_peer_connection_waits_for_worker_until_timeout(
     refused = Wire()
     link = lonely.hub.opened(refused)
     # The task that reads the socket must not wait for ever.
-    await asyncio.wait_for(send(link, "late", "later"), 5)
+    await asyncio.wait_for(send(link, "late", "later"), DEADLINE)
     assert refused.codes == [1013]
 
 
 async def test_last_frames_reach_peer_when_worker_and_forwarder_stop_together(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(forwarding, "LINGER", 60.0)
+    monkeypatch.setattr(forwarding, "LINGER", 2 * DEADLINE)
     wire = Wire()
     _, far = await world.connected(wire)
     closing = asyncio.create_task(world.hub.close())
     await world.rpc_server.close()
     await far.wire.send("leave")
     await far.wire.close(1000, "goodbye")
-    await asyncio.wait_for(closing, 5)
+    await asyncio.wait_for(closing, DEADLINE)
     assert (wire.frames, wire.codes) == (["leave"], [1000])
 
 
@@ -316,7 +316,7 @@ async def test_rpc_server_rejects_wrong_secret(world: World) -> None:
 async def test_malformed_request_closes_only_its_own_connection(world: World) -> None:
     connection = await world.client.connect(protocol.CALLS)
     await connection.send(b"\xc1")
-    await asyncio.wait_for(connection.wait_closed(), 5)
+    await asyncio.wait_for(connection.wait_closed(), DEADLINE)
     assert await world.client.call(*WRITE)
 
 

@@ -31,7 +31,7 @@ from gossip.stores.sync_status import write_sync_status
 from tests.stores.databases import database_at
 from tests.support.fake_hub import Listening
 from tests.support.fake_node import FakeNode
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 STORED = [Entry(f"k{number:04}", 1, b"0") for number in range(STEP + 2)]
 
@@ -227,7 +227,7 @@ async def test_watch_ends_with_reason_sent_by_worker(world: World) -> None:
 async def test_watch_ends_when_remote_node_is_closed(world: World) -> None:
     watch = await world.remote.watch(ChangeFilter(), None, world.remote.loop)
     await world.remote.close()
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(DEADLINE):
         assert [change async for change in watch] == []
 
 

@@ -17,7 +17,7 @@ from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, WatchEnded, WatchRefused
 from tests.rpc.test_remote import World, alias, world
 from tests.support.fake_hub import Listening
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 __all__ = ["alias", "world"]
 
@@ -183,9 +183,9 @@ async def test_invalid_watch_request_does_not_affect_other_watchers(world, part,
 async def test_watcher_in_another_thread_receives_changes_and_unsubscribes(world):
     async def read_one():
         starting = world.remote.watch(ChangeFilter(), None, asyncio.get_running_loop())
-        watch = asyncio.run_coroutine_threadsafe(starting, world.remote.loop).result(10)
+        watch = asyncio.run_coroutine_threadsafe(starting, world.remote.loop).result(DEADLINE)
         world.remote.loop.call_soon_threadsafe(world.node.hold, Entry("k", 1, b"1"))
-        change = await asyncio.wait_for(anext(watch), 10)
+        change = await asyncio.wait_for(anext(watch), DEADLINE)
         watch.close()
         return change
 

@@ -8,7 +8,7 @@ from gossip.runtime.connections import WAITING_FRAMES, WAITING_SIZE, LinkConnect
 from gossip.runtime.inbox import Inbox
 from tests.runtime.test_inbox import drain
 from tests.support.runtime_fakes import MemoryWire
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 ID = LinkId(7)
 
@@ -55,7 +55,7 @@ async def test_reading_pauses_when_receive_queue_exceeds_frame_limit(
     await asyncio.sleep(0)
     assert not over.done()
     drain(inbox)
-    await asyncio.wait_for(over, 5)
+    await asyncio.wait_for(over, DEADLINE)
 
 
 async def test_reading_pauses_when_receive_queue_exceeds_size_limit(
@@ -67,7 +67,7 @@ async def test_reading_pauses_when_receive_queue_exceeds_size_limit(
     await asyncio.sleep(0)
     assert not over.done()
     drain(inbox)
-    await asyncio.wait_for(over, 5)
+    await asyncio.wait_for(over, DEADLINE)
 
 
 async def test_closing_connection_wakes_paused_reader(inbox: Inbox, link: LinkConnection) -> None:
@@ -75,14 +75,14 @@ async def test_closing_connection_wakes_paused_reader(inbox: Inbox, link: LinkCo
     over = asyncio.create_task(link.room())
     await asyncio.sleep(0)
     link.close(4409, "duplicate")
-    await asyncio.wait_for(over, 5)
+    await asyncio.wait_for(over, DEADLINE)
     assert link.received("after")
     assert len(drain(inbox)) == 2
 
 
 async def test_reading_does_not_pause_while_receive_queue_has_room(link: LinkConnection) -> None:
     link.received("x")
-    await asyncio.wait_for(link.room(), 5)
+    await asyncio.wait_for(link.room(), DEADLINE)
 
 
 async def test_broken_connection_discards_queued_outgoing_frames(inbox: Inbox) -> None:

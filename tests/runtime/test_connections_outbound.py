@@ -4,7 +4,7 @@ from structlog.testing import capture_logs
 
 from gossip.runtime.connections import HARD_BOUND, HIGH_WATER, Outbound
 from tests.support.runtime_fakes import MemoryWire
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 
 def outbound(wire: MemoryWire) -> tuple[Outbound, list[bool]]:
@@ -19,7 +19,7 @@ async def test_queued_frames_are_sent_in_order_before_close() -> None:
         queue.send(frame)
     queue.close(4409, "duplicate")
     queue.send("too late")
-    await asyncio.wait_for(queue.task, 5)
+    await asyncio.wait_for(queue.task, DEADLINE)
     assert wire.sent == ["a", "b", "c"]
     assert wire.closed_with == (4409, "duplicate")
 
@@ -29,7 +29,7 @@ async def test_second_close_does_not_change_close_code() -> None:
     queue, _ = outbound(wire)
     queue.close(4400, "faults")
     queue.close(1000, "stopping")
-    await asyncio.wait_for(queue.task, 5)
+    await asyncio.wait_for(queue.task, DEADLINE)
     assert wire.closed_with == (4400, "faults")
 
 

@@ -13,7 +13,7 @@ from gossip.core.replica.entries import Entry
 from gossip.runtime.driver import Driver
 from gossip.runtime.interfaces import DialRefused, Hub, OpenLink
 from tests.support.runtime_fakes import MemoryJournal, no_fetcher
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 
 class End:
@@ -72,7 +72,7 @@ class Net:
         del self.drivers[url]
         await driver.settle()
         driver.leave()
-        await asyncio.wait_for(task, 5)
+        await asyncio.wait_for(task, DEADLINE)
         await driver.close()
 
 

@@ -60,7 +60,7 @@ from tests.support.runtime_fakes import (
     no_fetcher,
     writing,
 )
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 ENTRY = Entry("k", 1, b"1")
 STARTED = Started(1)
@@ -88,7 +88,7 @@ async def running(driver: Driver) -> AsyncIterator[None]:
         yield
     finally:
         driver.leave()
-        await asyncio.wait((task,), timeout=5)
+        await asyncio.wait((task,), timeout=DEADLINE)
         await driver.close()
     task.result()
 
@@ -306,7 +306,7 @@ async def test_full_journal_pauses_frames_but_not_writes_or_timers() -> None:
         await until(lambda: TimerFired("round", 1) in node.events)
         link = driver.opened(MemoryWire())
         link.received("x")
-        await asyncio.wait_for(write_one(driver), 5)
+        await asyncio.wait_for(write_one(driver), DEADLINE)
         assert node.frames == []
         journal.full = False
         journal.room.set()
@@ -454,7 +454,7 @@ async def test_node_exception_stops_driver_and_closes_connections() -> None:
     link.received("boom")
     link.received("never handled")
     with pytest.raises(ZeroDivisionError):
-        await asyncio.wait_for(driver.run(), 5)
+        await asyncio.wait_for(driver.run(), DEADLINE)
     await driver.close()
     assert node.frames == ["boom"]
     assert wire.closed_with is not None
@@ -565,6 +565,6 @@ async def test_driver_stops_if_it_finds_that_another_process_took_over() -> None
     task = asyncio.create_task(driver.run())
     driver.opened(MemoryWire()).received("a")
     with pytest.raises(TakenOver):
-        await asyncio.wait_for(task, 5)
+        await asyncio.wait_for(task, DEADLINE)
     assert node.events == []
     await driver.close()

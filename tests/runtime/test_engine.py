@@ -36,7 +36,7 @@ from tests.support.runtime_fakes import (
     no_fetcher,
     writing,
 )
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 PEER = PeerRecord(node_id="p")
 SLICES = ((Entry("a", 1, b"1"), Entry("b", 1, b"2")), (Entry("c", 1, b"3"),))
@@ -237,7 +237,7 @@ async def test_node_crash_is_logged_and_releases_resources() -> None:
     await until(lambda: any(isinstance(event, WriteRequested) for event in world.node.events))
     with capture_logs() as logs:
         link.received("boom")
-        await asyncio.wait_for(world.engine.wait_failed(), 5)
+        await asyncio.wait_for(world.engine.wait_failed(), DEADLINE)
         assert not world.engine.ready
         await world.engine.finish()
     assert isinstance(world.engine.error, ZeroDivisionError)
@@ -253,7 +253,7 @@ async def test_journal_crash_stops_node() -> None:
     await world.start()
     with capture_logs() as logs:
         world.journal.fail(ZeroDivisionError())
-        await asyncio.wait_for(world.engine.wait_failed(), 5)
+        await asyncio.wait_for(world.engine.wait_failed(), DEADLINE)
         assert not world.engine.ready
         await world.engine.finish()
     assert isinstance(world.engine.error, ZeroDivisionError)
@@ -272,7 +272,7 @@ async def test_engine_stops_without_leaving_cluster_if_another_process_takes_ove
         world.journal.refuse(str(over))
         world.journal.fail(over)
         with pytest.raises(EpochOver):
-            await asyncio.wait_for(world.engine.wait_failed(), 5)
+            await asyncio.wait_for(world.engine.wait_failed(), DEADLINE)
         assert not world.engine.ready
         await world.engine.finish()
     assert world.engine.error is over
@@ -303,7 +303,7 @@ async def test_no_frames_are_handled_after_takeover(world: World) -> None:
     write = await world.pending_write()
     world.journal.fail(EpochOver(1, 2))
     with pytest.raises(EpochOver):
-        await asyncio.wait_for(world.engine.wait_failed(), 5)
+        await asyncio.wait_for(world.engine.wait_failed(), DEADLINE)
     # Wait for the driver to stop by itself. The number of event loop iterations that this takes
     # depends on the Python version.
     await until(world.engine._driver_task.done)

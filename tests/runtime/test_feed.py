@@ -16,7 +16,7 @@ from gossip.runtime.watch import (
     WatchRefused,
 )
 from gossip.runtime.watchers import INTERNAL, WATCHERS, WatchCounts
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 JOINED = Notice(NoticeKind.PEER_JOINED, "0xpeer", "ws://peer/ws")
 EVERYTHING = ChangeFilter()
@@ -338,9 +338,9 @@ async def test_watcher_with_closed_event_loop_is_dropped_when_queue_overflows() 
 async def test_each_wait_for_changes_uses_its_own_deadline() -> None:
     feed, now = Feed(), asyncio.get_running_loop().time
     watch = begin(feed)
-    for earlier, seconds in ((0.02, 0.1), (60.0, 0.02)):
+    for earlier, seconds in ((0.02, 0.1), (2 * DEADLINE, 0.02)):
         asyncio.get_running_loop().call_soon(feed.entry, written(0))
         assert await watch.batch(now() + earlier)
         deadline = now() + seconds
-        assert await asyncio.wait_for(watch.batch(deadline), 5) == []
+        assert await asyncio.wait_for(watch.batch(deadline), DEADLINE) == []
         assert now() >= deadline

@@ -6,6 +6,7 @@ from gossip.core.events import KeyWrite
 from gossip.runtime.in_process import STEPS_AT_ONCE
 from gossip.runtime.interfaces import STEP
 from tests.contracts.test_node_interface import in_process
+from tests.support.waiting import DEADLINE
 
 CROWD = 10 * STEPS_AT_ONCE
 
@@ -28,7 +29,7 @@ async def test_concurrent_listings_read_limited_number_of_chunks_per_event_loop_
 
 
 async def test_stalled_or_cancelled_listings_do_not_block_new_listings() -> None:
-    async with in_process() as made, asyncio.timeout(10):
+    async with in_process() as made, asyncio.timeout(DEADLINE):
         await made.interface.write("k", b"1")
         listings = [made.interface.entries() for _ in range(CROWD)]
         firsts = [asyncio.ensure_future(anext(listing)) for listing in listings]

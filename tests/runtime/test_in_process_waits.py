@@ -11,6 +11,7 @@ from gossip.core.events import WriteRequested
 from gossip.core.replica.entries import Entry
 from gossip.services.reads import Listing, aslices_of
 from tests.runtime.test_engine import World
+from tests.support.waiting import DEADLINE
 
 ENTRY = Entry("k", 1, b"1")
 
@@ -59,14 +60,14 @@ WRITES = {
 async def test_read_returns_key_that_arrives_during_initial_sync(world, name):
     task = await start_waiting(READS[name]())
     world.node.held["k"], world.node.catching_up = ENTRY, False
-    assert await asyncio.wait_for(task, 10) == ENTRY
+    assert await asyncio.wait_for(task, DEADLINE) == ENTRY
 
 
 @pytest.mark.parametrize("name", READS)
 async def test_read_raises_unsure_if_initial_sync_takes_too_long(world, name, monkeypatch):
     monkeypatch.setattr(client_rules, "CATCH_UP_WITHIN", client_rules.POLL)
     with pytest.raises(Unsure) as raised:
-        await asyncio.wait_for(READS[name](), 10)
+        await asyncio.wait_for(READS[name](), DEADLINE)
     assert raised.value.reason == "behind"
 
 
@@ -74,7 +75,7 @@ async def test_waiting_read_raises_unsure_when_node_shuts_down(world):
     task = await start_waiting(services.aget("k"))
     await world.engine.finish()
     with pytest.raises(Unsure):
-        await asyncio.wait_for(task, 10)
+        await asyncio.wait_for(task, DEADLINE)
 
 
 @pytest.mark.parametrize("name", WRITES)
@@ -84,13 +85,13 @@ async def test_write_reaches_core_only_after_node_can_decide_on_it(world, name):
     assert not any(isinstance(event, WriteRequested) for event in world.node.events)
     world.node.held["k"] = ENTRY
     setattr(world.node, waits_while, False)
-    await asyncio.wait_for(task, 10)
+    await asyncio.wait_for(task, DEADLINE)
     assert [entry.key for entry in world.journal.calls] == ["k"]
 
 
 async def test_plain_write_and_read_of_present_key_do_not_wait(world):
     world.node.held["k"] = ENTRY
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(DEADLINE):
         assert await world.engine.interface.get("k") == ENTRY
         await services.aset("other", 2)
     assert world.journal.calls == [Entry("other", 1, b"2")]

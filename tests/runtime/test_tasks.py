@@ -4,6 +4,7 @@ import pytest
 
 from gossip.runtime.tasks import Tasks, cancel, in_thread
 from tests.support.child_process import run_python
+from tests.support.waiting import DEADLINE
 
 
 async def test_stop_waits_for_task_cleanup() -> None:
@@ -38,10 +39,10 @@ async def test_stop_times_out_if_task_ignores_cancellation() -> None:
     tasks = Tasks()
     tasks.start(stubborn())
     await begun.wait()
-    await asyncio.wait_for(tasks.stop(), 5)
+    await asyncio.wait_for(tasks.stop(), DEADLINE)
     assert not ended.is_set()
     let_go.set()
-    await asyncio.wait_for(ended.wait(), 5)
+    await asyncio.wait_for(ended.wait(), DEADLINE)
 
 
 async def test_stop_returns_if_there_are_no_tasks() -> None:

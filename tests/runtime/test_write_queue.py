@@ -9,7 +9,7 @@ from gossip.core.errors import WriteRefused, WriteUnanswered, WriteUnconfirmed
 from gossip.core.events import KeyWrite, WriteRequested
 from gossip.runtime import write_queue
 from gossip.runtime.write_queue import LARGE_WAITING, SMALL_KEYS, WriteQueue
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 LARGE = [KeyWrite(str(number), b"1") for number in range(1_000)]
 
@@ -98,7 +98,7 @@ async def test_cancelled_write_counts_towards_memory_limit_until_node_has_handle
     tasks[0].cancel()
     await asyncio.wait(tasks[:1])
     with pytest.raises(WriteRefused, match="too many"):
-        await asyncio.wait_for(writers.write(write), 5)
+        await asyncio.wait_for(writers.write(write), DEADLINE)
     writers.reply(Reply(asked[0].request))
     tasks.append(asyncio.create_task(writers.write(write)))
     await until(lambda: len(asked) == 3)

@@ -4,7 +4,6 @@ import sqlite3
 import threading
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -28,12 +27,9 @@ from gossip.models import (
 from gossip.stores import transactions
 from gossip.stores.loading import load_entries
 from gossip.stores.rows import upsert_entries
-from tests.support import waiting
 from tests.support.node_process import migrated
 
 ALIAS = "node"
-
-until = partial(waiting.until, seconds=10.0)
 
 
 def database_at(

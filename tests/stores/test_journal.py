@@ -26,8 +26,8 @@ from tests.stores.databases import (
     execute,
     locked,
     paused_transactions,
-    until,
 )
+from tests.support.waiting import DEADLINE, until
 
 
 def large(key: str, version: int = 1) -> Entry:
@@ -273,7 +273,7 @@ async def test_crashed_journal_discards_new_changes_and_applies_no_backpressure(
         journal.store_entry(Entry(f"key-{number}", 1, b"1"))
         journal.store_peer(PeerRecord(node_id=f"peer-{number}"))
     assert journal.backlog == 0
-    await asyncio.wait_for(journal.wait_for_room(), 5)
+    await asyncio.wait_for(journal.wait_for_room(), DEADLINE)
     await journal.close()
 
 
@@ -347,7 +347,7 @@ async def test_idle_journal_detects_takeover_while_retrying_after_failure(
             other.execute("UPDATE gossip_node SET epoch = epoch + 1")
             other.commit()
         with pytest.raises(EpochOver):
-            await asyncio.wait_for(journal.wait_ended(), 10)
+            await asyncio.wait_for(journal.wait_ended(), DEADLINE)
 
 
 async def test_the_journal_measures_the_time_to_commit(alias: str) -> None:

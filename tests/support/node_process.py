@@ -273,7 +273,14 @@ class NodeProcess(Startable):
             self.resume()
 
     def kill(self) -> None:
-        """Kill the process, if it runs, like a crash (SIGKILL)."""
+        """Kill the process, if it runs, like a crash (SIGKILL).
+
+        If this is the cleanup after a `TimeoutError`, it adds the end of the log to that error,
+        because a failed test's report includes only the nodes that are still running.
+        """
+        if isinstance(error := sys.exception(), TimeoutError) and self.is_running:
+            with suppress(OSError):
+                error.add_note(f"\nThe end of {self.output}:\n{self.tail()}")
         self._end(signal.SIGKILL)
 
     def stop(self, within: float = DEADLINE) -> int:

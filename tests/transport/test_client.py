@@ -20,7 +20,7 @@ from gossip.transport.resolver import Resolver
 from tests.support.fake_hub import Link, Listening
 from tests.support.loop_clock import advance_clock
 from tests.support.ports import free_port
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 Handler = Callable[[ServerConnection], Any]
 
@@ -224,7 +224,7 @@ async def test_cancelling_dialer_closes_connection() -> None:
     async with peer(wait) as port:
         async with dialed(port) as (link, _):
             pass
-        await asyncio.wait_for(ended.wait(), 5)
+        await asyncio.wait_for(ended.wait(), DEADLINE)
         assert link.codes == [None]
 
 

@@ -64,7 +64,7 @@ async def test_fetch_returns_whole_body_for_each_http_framing(said: bytes) -> No
 async def test_fetch_closes_connection_that_server_keeps_open() -> None:
     async with http_peer(sized(BODY), stays=True) as peer:
         assert await HttpFetcher(Resolver())(fetch(peer.port)) == BODY
-        await asyncio.wait_for(peer.gone.wait(), 5)
+        await asyncio.wait_for(peer.gone.wait(), DEADLINE)
 
 
 async def test_fetch_sends_query_string() -> None:
@@ -160,7 +160,7 @@ async def test_content_length_over_limit_is_rejected_before_reading_body() -> No
     head = answer(b"", f"Content-Length: {MOST + 1}")
     async with http_peer(head, stays=True) as peer:
         assert await refusal(fetch(peer.port)) == f"over {MOST} bytes"
-        await asyncio.wait_for(peer.gone.wait(), 5)
+        await asyncio.wait_for(peer.gone.wait(), DEADLINE)
 
 
 @pytest.mark.parametrize(
@@ -174,7 +174,7 @@ async def test_content_length_over_limit_is_rejected_before_reading_body() -> No
 async def test_endless_body_is_aborted_at_size_limit(head: bytes, endless: bytes) -> None:
     async with http_peer(head, endless=endless) as peer:
         assert await refusal(fetch(peer.port)) == f"over {MOST} bytes"
-        await asyncio.wait_for(peer.gone.wait(), 5)
+        await asyncio.wait_for(peer.gone.wait(), DEADLINE)
 
 
 @pytest.mark.parametrize(
@@ -193,7 +193,7 @@ async def test_fetch_timeout_closes_connection(said: bytes, endless: bytes) -> N
         await until(lambda: peer.requests)
         advance_clock(10 * DEADLINE)
         assert await asyncio.wait_for(refused, DEADLINE) == "timed out"
-        await asyncio.wait_for(peer.gone.wait(), 5)
+        await asyncio.wait_for(peer.gone.wait(), DEADLINE)
 
 
 async def test_connection_reset_is_reported_as_broken_off() -> None:
@@ -211,12 +211,13 @@ async def test_connection_reset_is_reported_as_broken_off() -> None:
 
 async def test_cancelled_fetch_closes_connection() -> None:
     async with http_peer(b"", stays=True) as peer:
-        fetching = asyncio.ensure_future(HttpFetcher(Resolver())(fetch(peer.port)))
+        fetcher = HttpFetcher(Resolver(), timeout=10 * DEADLINE)
+        fetching = asyncio.ensure_future(fetcher(fetch(peer.port)))
         await until(lambda: peer.requests)
         fetching.cancel()
         await asyncio.wait([fetching])
         assert fetching.cancelled()
-        await asyncio.wait_for(peer.gone.wait(), 5)
+        await asyncio.wait_for(peer.gone.wait(), DEADLINE)
 
 
 async def test_parsing_many_small_chunks_yields_to_event_loop() -> None:

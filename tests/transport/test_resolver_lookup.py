@@ -8,7 +8,7 @@ import pytest
 
 from gossip.transport.resolver import MAX_PENDING, Lookups
 from tests.support.child_process import run_python
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, PROMPTLY, until
 
 
 class Server:
@@ -36,7 +36,7 @@ async def test_unresponsive_name_servers_do_not_block_default_thread_pool() -> N
     pending = [asyncio.create_task(look_up(f"{number}.example")) for number in range(MAX_PENDING)]
     await until(lambda: len(server.asked) == MAX_PENDING)
     # The default thread pool must stay available, because it serves pages, logins and static files.
-    assert await asyncio.wait_for(asyncio.to_thread(lambda: "served"), 5) == "served"
+    assert await asyncio.wait_for(asyncio.to_thread(lambda: "served"), PROMPTLY) == "served"
     with pytest.raises(TimeoutError):
         await look_up("one.too.many.example")
     server.answers.set()
@@ -60,7 +60,7 @@ async def test_retry_after_timeout_reuses_lookup_in_progress() -> None:
             except TimeoutError:
                 continue
 
-    assert await asyncio.wait_for(found(), 5) == ["192.0.2.1"]
+    assert await asyncio.wait_for(found(), DEADLINE) == ["192.0.2.1"]
 
 
 async def test_lookup_can_be_retried_after_thread_fails_to_start(

@@ -15,7 +15,7 @@ from gossip.host.redis import announcements
 from gossip.host.redis.backends import open_layer
 from gossip.runtime.tasks import cancel
 from tests.support.redis_server import Valkey, replicated
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 
 class Ears:
@@ -114,4 +114,4 @@ async def test_stopping_listener_does_not_affect_other_groups(layer: Any) -> Non
     await announce_until_heard(layer, ears)
     await cancel(task)
     await layer.group_send("other", {"type": "still"})
-    assert await asyncio.wait_for(layer.receive(channel), 10) == {"type": "still"}
+    assert await asyncio.wait_for(layer.receive(channel), DEADLINE) == {"type": "still"}

@@ -23,7 +23,7 @@ from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import upsert_entries
 from tests.support.fake_hub import Listening
 from tests.support.fake_node import FakeNode
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE, until
 
 
 @pytest.fixture
@@ -92,7 +92,7 @@ async def test_standby_with_different_database_replaces_dead_worker(redis, ours,
     await redis.set("{gossip}:place", msgspec.msgpack.encode(Address(1, store=store)))
     async with open_layer(ours) as layer:
         standby = LeaseElection(ours, redis, layer, "a")
-        await asyncio.wait_for(standby.wait_won(), 10)
+        await asyncio.wait_for(standby.wait_won(), DEADLINE)
         await standby.resign()
 
 

@@ -373,7 +373,11 @@ class RpcClient:
         self._closing = True
         if self._session is not None:
             await self._session.settle()
-        self._address = self._session = self._monitor_task = None
+        # The monitor calls Redis, so it may survive the single cancellation of `Tasks.stop`.
+        monitor, self._monitor_task = self._monitor_task, None
+        if monitor is not None:
+            await cancel(monitor)
+        self._address = self._session = None
         self._abort_all()
         await self._tasks.stop()
 

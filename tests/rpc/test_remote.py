@@ -3,7 +3,7 @@
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from time import monotonic
 
@@ -395,3 +395,20 @@ async def test_unready_worker_without_reason_is_reported_as_starting(world, monk
     await until(lambda: world.remote.reasons)
     assert world.remote.reasons == ("starting",)
     await world.stop()
+
+
+async def test_closed_client_stops_looking_for_worker_if_cancellation_is_swallowed():
+    """redis-py can swallow a cancellation while the client looks up the worker's address."""
+    lookups = []
+
+    async def find():
+        lookups.append(asyncio.current_task())
+        if len(lookups) == 2:
+            with suppress(asyncio.CancelledError):
+                await asyncio.Event().wait()
+
+    client = upstream.RpcClient(find)
+    await client.begin()
+    await until(lambda: len(lookups) == 2)
+    await client.close()
+    assert lookups[1].done()

@@ -1,4 +1,7 @@
-"""Runs the commands of CONTRIBUTING.md."""
+"""Runs the commands of CONTRIBUTING.md, and checks the files that it names."""
+
+import re
+from pathlib import Path
 
 import pytest
 
@@ -7,7 +10,18 @@ from tests.support.system import program
 
 pytestmark = pytest.mark.full
 
+ROOT = Path(__file__).parents[3]
+
 
 def test_contributing_commands_print_documented_output(manual_shell: CheckoutShell) -> None:
     program("curl")
     manual_shell.run_pages("CONTRIBUTING.md")
+
+
+def test_contributing_names_only_existing_python_files() -> None:
+    named = set(re.findall(r"`([\w/]+\.py)`", (ROOT / "CONTRIBUTING.md").read_text()))
+    packages = ("gossip", "gossipnode", "devtools", "tests")
+    paths = [path.as_posix() for package in packages for path in (ROOT / package).rglob("*.py")]
+    assert named
+    # The walkthroughs leave out the start of each path.
+    assert [name for name in named if not any(path.endswith(f"/{name}") for path in paths)] == []

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/operating/backup.md."""
+"""Runs the commands of docs/operating/backup.md, and of export.md, which continues them."""
 
 import pytest
 
@@ -11,7 +11,7 @@ pytestmark = pytest.mark.full
 
 def test_backup_commands_print_documented_output(manual_shell: CheckoutShell) -> None:
     program("curl")
-    for command in commands("docs/operating/backup.md"):
+    for command in commands("docs/operating/backup.md", "docs/operating/export.md"):
         if ELSEWHERE.search(command.text):
             continue
         # The page shows the summaries of backup, import and export, which go to standard error.

@@ -15,7 +15,6 @@ from tests.benchmarks import (
     caches,
     cold_start,
     copies,
-    cost,
     crowd,
     encryption,
     flooding,
@@ -28,10 +27,10 @@ from tests.benchmarks import (
     messaging,
     mixed,
     report,
+    restart,
     serf,
     three_nodes,
     throughput,
-    versus_serf,
     wsgi_reads,
 )
 from tests.benchmarks.case import Values
@@ -42,11 +41,10 @@ from tests.support.node_process import NodeProcess
 KEPT = ROOT / ".benchmarks.jsonl"
 CASES = {
     **many.CASES,
-    **versus_serf.CASES,
     "three_nodes": three_nodes.CASE,
     "throughput": throughput.CASE,
     "copies": copies.CASE,
-    "cost": cost.CASE,
+    "restart": restart.CASE,
     "large": large.CASE,
     "hashes": hashes.CASE,
     "caches": caches.CASE,
@@ -55,10 +53,11 @@ CASES = {
     "halves": halves.CASE,
     "flooding": flooding.CASE,
     "encryption": encryption.CASE,
-    "forwarding": forwarding.CASE,
-    "cold_start": cold_start.CASE,
     "crowd": crowd.CASE,
     "mixed": mixed.CASE,
+    # The simulations come last, because their results don't depend on an idle machine.
+    "forwarding": forwarding.CASE,
+    "cold_start": cold_start.CASE,
 }
 
 
@@ -69,16 +68,16 @@ def main() -> None:
     if unknown := set(options.cases) - CASES.keys():
         parser.error(f"no such case: {', '.join(sorted(unknown))}")
     serf_version = ""
-    if options.write or versus_serf.CASES.keys() & (options.cases or CASES):
+    if options.write or set(many.COMPARED) & set(options.cases or CASES):
         try:
-            serf_version = f"Serf {serf.version()}; "
+            serf_version = f"; Serf {serf.version()}"
         except FileNotFoundError as error:
             parser.error(str(error))
     NodeProcess.python = str(options.python.absolute())
     revision = measured_revision()
     if options.write:
         if revision.endswith("+changes"):
-            parser.error("commit the changes of the product first: the pages name its revision")
+            parser.error("commit the changes of the product first: results are saved by revision")
         try:
             for page in report.PAGES:
                 report.surroundings(options.write / page)
@@ -90,9 +89,9 @@ def main() -> None:
     # keep running, because SIGHUP only makes them reload their configuration.
     if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:
         signal.signal(signal.SIGHUP, signal.default_int_handler)
-    origin = f"Revision {revision}; {serf_version}{machine.describe()}.\n"
-    print(origin)
+    print(f"Revision {revision}; {machine.describe()}{serf_version}.\n")
     if options.write:
+        origin = f"Measured with `make bench` on: {machine.identify()}{serf_version}.\n"
         missing = write(options.write, options.cases, origin)
     else:
         names = options.cases or list(CASES)
@@ -106,7 +105,7 @@ def write(manual: Path, names: list[str], origin: str) -> list[str]:
     """Measure the named cases, and return the names of all cases that still have no result.
 
     Without names, measure the cases that have no result, or start again if all have one. The pages
-    in the directory `manual` are written only when every case has a result.
+    and the chart in the directory `manual` are written only when every case has a result.
     """
     record = Record(KEPT)
     if not names and not _missing(record):
@@ -118,8 +117,7 @@ def write(manual: Path, names: list[str], origin: str) -> list[str]:
             "The pages are unchanged. `make bench` measures only what is missing.", file=sys.stderr
         )
         return missing
-    for page, sections in report.sections(CASES, record.results()).items():
-        report.refresh(manual / page, [origin, *sections])
+    report.publish(manual, CASES, record.results(), origin)
     return []
 
 

@@ -14,6 +14,7 @@ import asyncio
 import signal
 import time
 from collections.abc import Callable, Sequence
+from contextlib import AsyncExitStack, ExitStack
 from functools import partial
 from itertools import count, pairwise
 from pathlib import Path
@@ -21,6 +22,7 @@ from statistics import median
 
 from tests.benchmarks import many, three_nodes
 from tests.benchmarks.case import Unit
+from tests.benchmarks.contenders import watched
 from tests.benchmarks.nodes import cluster, cpu
 from tests.benchmarks.three_nodes import Cost
 from tests.support.cluster import Cluster
@@ -68,27 +70,27 @@ def compare_spreading(other: Path, size: int, rounds: int) -> None:
         many.started(size, 10, other) as (theirs, _),
         many.started(size, 10, ROOT) as (ours, _),
         asyncio.Runner() as runner,
+        ExitStack() as cleanup,
     ):
         pair, turns = (theirs, ours), count()
         _header(other)
         _compare_members(pair)
-        watchers = {nodes: many.Watchers() for nodes in pair}
-        for nodes in pair:
-            for node in nodes:
-                runner.run(watchers[nodes].watch(node))
+        stack = AsyncExitStack()
+        cleanup.callback(lambda: runner.run(stack.aclose()))
+        watchers = {nodes: runner.run(stack.enter_async_context(watched(nodes))) for nodes in pair}
 
         def write(nodes: Cluster, writes: int = 1) -> Cost:
-            return runner.run(many.write(watchers[nodes], nodes.nodes, next(turns), writes))
+            return runner.run(many.write(watchers[nodes], next(turns), writes))
 
         _row("a write is on all", Unit.MILLISECONDS, pair, write, 10 * rounds)
         in_a_row = partial(write, writes=many.IN_A_ROW)
         _row(f"{many.IN_A_ROW} writes in a row", Unit.SECONDS, pair, in_a_row, rounds)
-        lost = " → ".join(str(watchers[nodes].count("peer_removed")) for nodes in pair)
+        lost = " → ".join(str(watchers[nodes].lost) for nodes in pair)
         print(f"| running members listed as lost | {lost} | |")
 
         def crash(nodes: Cluster) -> Cost:
             time.sleep(3)
-            return runner.run(many.crash(watchers[nodes], nodes.nodes, max(1, size // 10)))
+            return runner.run(many.crash(watchers[nodes], max(1, size // 10)))
 
         _row("all suspect a crashed tenth", Unit.MILLISECONDS, pair, crash, min(3, size - 1))
 

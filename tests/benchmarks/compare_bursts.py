@@ -13,18 +13,18 @@ from pathlib import Path
 
 from tests.benchmarks import many
 from tests.benchmarks.case import Values
+from tests.benchmarks.contenders import watched
 from tests.support.cluster import Cluster
 from tests.support.node_process import ROOT
 
 
 async def _measure(cluster: Cluster) -> Values:
-    watchers, turns = many.Watchers(), count()
-    for node in cluster:
-        await watchers.watch(node)
-    # The table's bursts also follow single writes, so the cluster has already forwarded some.
-    for _ in range(many.WRITES):
-        await many.write(watchers, cluster.nodes, next(turns))
-    return await many.bursts(watchers, cluster, turns) | {"lost": watchers.lost}
+    turns = count()
+    async with watched(cluster) as ours:
+        # The table's bursts also follow single writes, so the cluster has already forwarded some.
+        for _ in range(many.WRITES):
+            await many.write(ours, next(turns))
+        return await many.bursts(ours, turns) | {"lost": ours.lost}
 
 
 def main() -> None:

@@ -5,8 +5,14 @@ import re
 import time
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import AsyncIterator, Callable, Collection, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
+from contextlib import (
+    AbstractAsyncContextManager,
+    AsyncExitStack,
+    asynccontextmanager,
+    closing,
+    suppress,
+)
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -19,6 +25,9 @@ from tests.benchmarks.serf import Agent, Rpc
 from tests.benchmarks.streams import Stream, following, posting
 from tests.support.cluster import Cluster
 from tests.support.node_process import NodeProcess
+
+Send = Callable[[str, str], Awaitable[None]]
+"""Sends a `message` or a `write` that has the given subject, and waits for the response."""
 
 _MESSAGES = "/gossip/messages"
 _KINDS = {
@@ -46,41 +55,34 @@ class Contender(ABC):
         self._changed = asyncio.Event()
 
     @abstractmethod
-    async def connect(self, index: int) -> None:
-        """Start to record the messages and writes that a node delivers."""
+    async def listen(self) -> None:
+        """Start to record the messages that the nodes deliver."""
 
     @abstractmethod
-    async def open_sender(self, index: int) -> None:
-        """Open the connection that `send` uses for a node.
+    def sender(self, index: int) -> AbstractAsyncContextManager[Send]:
+        """Open a connection to a node, and yield a function that sends through it."""
 
-        Call this before starting the clock, because a server may close an idle connection.
+    @abstractmethod
+    def failing(self, index: int) -> AbstractAsyncContextManager[str]:
+        """Record the reports of failures, and yield the name that they use for this node.
+
+        The caller makes the node fail. Afterwards, the node is restarted, and the block ends when
+        every node lists all the others as alive.
         """
-
-    @abstractmethod
-    async def watch_failures(self, index: int) -> None:
-        """Start to record the failures that a node reports."""
-
-    @abstractmethod
-    async def send(self, index: int, kind: str, subject: str) -> None:
-        """Send a `message` or a `write` to a node, and wait for the response."""
 
     @abstractmethod
     async def drain(self) -> None:
         """Wait until the nodes have stopped retransmitting what was sent."""
 
-    @abstractmethod
-    async def restart(self, index: int) -> None:
-        """Replace a failed process, and wait until every node lists all the others as alive."""
-
-    @abstractmethod
-    def name(self, index: int) -> str:
-        """Return the name that other nodes use for a running node in their reports."""
+    def count(self, kind: str) -> int:
+        """Count the reports of this kind, once for each node and each subject."""
+        return sum(len(at) for (each, _), at in self.reports.items() if each == kind)
 
     async def reported(self, kind: str, subject: str, nodes: Collection[int]) -> float:
         """Wait until all these nodes have made a report, and return the time of the last one."""
         times = self.reports[kind, subject]
         async with asyncio.timeout(PATIENCE):
-            while any(index not in times for index in nodes):
+            while len(times) < len(nodes) or any(index not in times for index in nodes):
                 self._changed.clear()
                 await self._changed.wait()
         return max(times[index] for index in nodes)
@@ -95,51 +97,68 @@ class Gossipnode(Contender):
 
     def __init__(self, cluster: Cluster, stack: AsyncExitStack) -> None:
         super().__init__(cluster.nodes, stack)
-        self._cluster = cluster
-        self._senders: dict[int, Connection] = {}
+        self.cluster = cluster
+        self.stopped: set[str] = set()
+        """The IDs of the nodes that the benchmark has stopped, frozen or killed."""
+        self.lost = 0
+        """The number of times that a node was reported as lost although it wasn't in `stopped`."""
 
-    async def connect(self, index: int) -> None:
-        await self._follow(index, _MESSAGES)
-        await self._follow(index, "/gossip/events?types=data_set")
+    async def watch(self, *indexes: int) -> None:
+        """Start to record the writes and failures that these nodes report, or that all nodes do."""
+        for index in indexes or range(len(self.nodes)):
+            await self._follow(index, "/gossip/events")
 
-    async def watch_failures(self, index: int) -> None:
-        await self._follow(index, "/gossip/events?types=peer_suspected,peer_removed")
+    async def listen(self) -> None:
+        for index in range(len(self.nodes)):
+            await self._follow(index, _MESSAGES)
 
-    async def send(self, index: int, kind: str, subject: str) -> None:
-        if kind == "write":
-            await write_once(self._senders[index], subject, 1)
-        else:
-            request = posting(_MESSAGES, {"topic": subject, "value": 1})
-            response = await self._senders[index].ask(request)
-            assert response.status == 202, response
+    @asynccontextmanager
+    async def sender(self, index: int) -> AsyncIterator[Send]:
+        async def send(kind: str, subject: str) -> None:
+            if kind == "write":
+                await write_once(connection, subject, 1)
+            else:
+                response = await connection.ask(posting(_MESSAGES, {"topic": subject, "value": 1}))
+                assert response.status == 202, response
 
-    async def open_sender(self, index: int) -> None:
-        sender = await Connection.open(self.nodes[index].port)
-        self._senders[index] = self._stack.enter_context(closing(sender))
+        with closing(await Connection.open(self.nodes[index].port)) as connection:
+            yield send
+
+    @asynccontextmanager
+    async def failing(self, index: int) -> AsyncIterator[str]:
+        node = self.cluster.nodes[index]
+        name = node.client.node_id()
+        self.stopped.add(name)
+        yield name
+        await asyncio.to_thread(node.kill)
+        await asyncio.to_thread(node.bring_up)
+        await self.watch(index)
+        await self.wait_whole()
+        self.stopped.remove(name)
 
     async def drain(self) -> None:
-        await asyncio.to_thread(self._cluster.wait_equal, PATIENCE)
+        await asyncio.to_thread(self.cluster.wait_equal, PATIENCE)
 
-    async def restart(self, index: int) -> None:
-        await asyncio.to_thread(self.nodes[index].kill)
-        await asyncio.to_thread(self.nodes[index].bring_up)
-        await asyncio.to_thread(self._cluster.wait_whole, PATIENCE)
-
-    def name(self, index: int) -> str:
-        return self.nodes[index].client.node_id()
+    async def wait_whole(self) -> None:
+        """Wait until every node lists all the others as active."""
+        await asyncio.to_thread(self.cluster.wait_whole, PATIENCE)
 
     async def _follow(self, index: int, path: str) -> None:
-        stream = await self._stack.enter_async_context(following(self.nodes[index].port, path))
+        async with asyncio.timeout(PATIENCE):
+            stream = await self._stack.enter_async_context(following(self.nodes[index].port, path))
         self._stack.callback(asyncio.create_task(self._read(index, stream)).cancel)
 
     async def _read(self, index: int, stream: Stream) -> None:
-        # Reading fails with one of these errors when the benchmark kills the node.
-        with suppress(ValueError, OSError, EOFError):
+        # Reading fails with one of these errors when the benchmark stops the node.
+        with suppress(AssertionError, ValueError, OSError, EOFError):
             while True:
                 for event, data in await stream.events():
                     if event in _KINDS:
                         kind, field = _KINDS[event]
-                        self._record(index, kind, msgspec.json.decode(data)[field])
+                        subject = msgspec.json.decode(data)[field]
+                        self._record(index, kind, subject)
+                        if kind == "dead" and subject not in self.stopped:
+                            self.lost += 1
 
 
 class Serf(Contender):
@@ -148,33 +167,32 @@ class Serf(Contender):
     Serf has no key-value store, so both a message and a write are sent as a user event.
     """
 
-    def __init__(self, agents: Sequence[Agent], stack: AsyncExitStack) -> None:
-        super().__init__(agents, stack)
-        self._senders: dict[int, Rpc] = {}
+    async def listen(self) -> None:
+        await self._follow(self._stack, "stream", {"Type": "user"})
 
-    async def connect(self, index: int) -> None:
-        await self._follow(index, "stream", {"Type": "user"})
+    @asynccontextmanager
+    async def sender(self, index: int) -> AsyncIterator[Send]:
+        async def send(_kind: str, subject: str) -> None:
+            # Coalescing would delay each event, and drop events that are superseded meanwhile.
+            await rpc.command("event", {"Name": subject, "Payload": "1", "Coalesce": False})
 
-    async def watch_failures(self, index: int) -> None:
+        with closing(await Rpc.open(self.nodes[index].rpc_port)) as rpc:
+            yield send
+
+    @asynccontextmanager
+    async def failing(self, index: int) -> AsyncIterator[str]:
         # An agent holds back `member-failed` events in order to coalesce them, and has no option
-        # to turn that off. It logs the failure immediately, so read its log stream instead.
-        await self._follow(index, "monitor", {"LogLevel": "INFO"})
-
-    async def open_sender(self, index: int) -> None:
-        self._senders[index] = await self._open(index)
-
-    async def send(self, index: int, kind: str, subject: str) -> None:
-        # Coalescing would delay each event, and drop events that are superseded meanwhile.
-        event = {"Name": subject, "Payload": "1", "Coalesce": False}
-        await self._senders[index].command("event", event)
-
-    async def drain(self) -> None:
-        await self._until_all("stats", lambda stats: stats["serf"]["event_queue"] == "0")
-
-    async def restart(self, index: int) -> None:
+        # to turn that off. It logs the failure immediately, so read its log stream instead. Close
+        # that stream afterwards, because the agent also logs every user event.
+        async with AsyncExitStack() as stack:
+            await self._follow(stack, "monitor", {"LogLevel": "INFO"})
+            yield self.nodes[index].name
         self.nodes[index].kill()
         await self.nodes[index].start()
         await self.wait_whole()
+
+    async def drain(self) -> None:
+        await self._until_all("stats", lambda stats: stats["serf"]["event_queue"] == "0")
 
     async def wait_whole(self) -> None:
         """Wait until every agent lists all the agents as alive."""
@@ -183,9 +201,6 @@ class Serf(Contender):
             "members", lambda body: [m["Status"] for m in body["Members"]] == alive
         )
 
-    def name(self, index: int) -> str:
-        return self.nodes[index].name
-
     async def _until_all(self, command: str, condition: Callable[[Any], bool]) -> None:
         async with asyncio.timeout(PATIENCE):
             for agent in self.nodes:
@@ -193,13 +208,11 @@ class Serf(Contender):
                     while not condition(await rpc.query(command)):
                         await asyncio.sleep(0.1)
 
-    async def _open(self, index: int) -> Rpc:
-        return self._stack.enter_context(closing(await Rpc.open(self.nodes[index].rpc_port)))
-
-    async def _follow(self, index: int, command: str, body: object) -> None:
-        rpc = await self._open(index)
-        await rpc.command(command, body)
-        self._stack.callback(asyncio.create_task(self._read(index, rpc)).cancel)
+    async def _follow(self, stack: AsyncExitStack, command: str, body: object) -> None:
+        for index, agent in enumerate(self.nodes):
+            rpc = stack.enter_context(closing(await Rpc.open(agent.rpc_port)))
+            await rpc.command(command, body)
+            stack.callback(asyncio.create_task(self._read(index, rpc)).cancel)
 
     async def _read(self, index: int, rpc: Rpc) -> None:
         # Reading fails with one of these errors when the benchmark kills the agent.
@@ -212,6 +225,15 @@ class Serf(Contender):
                     # Serf doesn't expose suspicions, so this is also its first report.
                     self._record(index, "noticed", failed[1])
                     self._record(index, "dead", failed[1])
+
+
+@asynccontextmanager
+async def watched(cluster: Cluster) -> AsyncIterator[Gossipnode]:
+    """Connect a watcher to every node of a running gossipnode cluster."""
+    async with AsyncExitStack() as stack:
+        ours = Gossipnode(cluster, stack)
+        await ours.watch()
+        yield ours
 
 
 @asynccontextmanager

@@ -1,4 +1,7 @@
-"""The same measurements on clusters of 5 to 150 real nodes, timed by a watcher on each node."""
+"""Measures clusters of 5 to 150 real nodes, and Serf clusters next to the smaller ones.
+
+Each figure is timed by a watcher on every node. The same functions measure both systems.
+"""
 
 import asyncio
 import itertools
@@ -8,23 +11,21 @@ import signal
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager, suppress
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import AsyncExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from statistics import median
+from statistics import mean, median
 from typing import NamedTuple
 
-import msgspec
-
 from tests.benchmarks.case import Case, Figure, Unit, Values, with_range
-from tests.benchmarks.http import Connection, write_once
+from tests.benchmarks.contenders import Contender, Gossipnode, serf_cluster, watched
 from tests.benchmarks.load import percentile
 from tests.benchmarks.nodes import PATIENCE, REST, cpu
-from tests.benchmarks.streams import following
 from tests.benchmarks.three_nodes import Cost
 from tests.support.cluster import Cluster, with_key
-from tests.support.node_process import NodeProcess
+from tests.support.node_process import resident
 
 WRITES = 20
 PAUSE = 0.5
@@ -40,9 +41,19 @@ OVERLOADED = 100
 VICTIMS = 3
 RESTARTS = 10
 IDLE = 60
-"""Seconds over which the idle CPU time is measured."""
-LONG_IDLE = 300
-"""Seconds over which false suspicions in an idle cluster are counted."""
+"""Seconds over which an idle cluster is measured, at the end of a rest between two freezes."""
+SHORT_REST = 10
+"""Seconds to wait after a restart, if the next figure doesn't depend on the nodes' timeouts."""
+SHARE_WAIT = 60
+"""Seconds that a burst of messages may take. This includes two of Serf's full state exchanges,
+which happen every 30 s and recover events that gossip didn't deliver."""
+SERF = "serf_"
+"""The prefix of the names of Serf's figures."""
+WITH_SERF = {"message", "share", "dead", "memory"}
+"""The figures of gossipnode that are measured only for the comparison with Serf."""
+
+Systems = Mapping[str, Contender]
+"""The clusters that are measured together, by the prefix of their figures' names."""
 
 
 class Size(NamedTuple):
@@ -53,71 +64,27 @@ class Size(NamedTuple):
     skipped: Collection[str]
     keyed: bool = False
     warm: bool = False
+    serf: bool = False
 
 
-# `p99` and `false_idle` take minutes, so each is measured at only one size.
+# An idle Serf cluster of 20 agents leaves the cores free, but a larger one would slow gossipnode.
 SIZES = (
-    Size(5, at_once=5, skipped={"false_idle", "tenth"}),
-    Size(20, at_once=20, skipped={"p99", "false_idle"}),
-    Size(50, at_once=50, skipped={"p99", "false_idle"}),
+    Size(5, at_once=5, skipped={"tenth"}, serf=True),
+    Size(20, at_once=20, skipped={"p99"}, serf=True),
+    Size(50, at_once=50, skipped={"p99"}),
     # If 100 nodes start together, they overload two cores and suspect each other for minutes.
-    Size(100, at_once=10, skipped={"p99", "false_idle"}),
+    Size(100, at_once=10, skipped={"p99"}),
     # Two cores can run 220 nodes, but only while other virtual machines on the host are quiet. Skip
     # the consecutive writes, which overload two cores even with 100 nodes.
     Size(150, at_once=3, skipped={"p99", "row", "cpu"}, keyed=True, warm=True),
 )
 
 
-class Watchers:
-    """Reads the event stream of each node, and records when each event arrives."""
-
-    def __init__(self) -> None:
-        self.heard: dict[tuple[str, str], dict[int, float]] = {}
-        """For each event type and its key or member ID, the arrival time at each node's port."""
-        self.stopped: set[str] = set()
-        """The IDs of the nodes that the benchmark has stopped, frozen or killed."""
-        self.lost = 0
-        """The number of times that a node was reported as lost although it wasn't in `stopped`."""
-        self._news = asyncio.Event()
-        self._tasks: list[asyncio.Task[None]] = []
-
-    async def watch(self, node: NodeProcess) -> None:
-        begun = asyncio.Event()
-        self._tasks.append(asyncio.create_task(self._read(node.port, begun)))
-        await asyncio.wait_for(begun.wait(), PATIENCE)
-
-    async def _read(self, port: int, begun: asyncio.Event) -> None:
-        # Reading fails with one of these errors when the benchmark stops the node.
-        with suppress(AssertionError, ValueError, OSError, EOFError):
-            async with following(port, "/gossip/events") as stream:
-                begun.set()
-                while events := await stream.events():
-                    for kind, data in events:
-                        said = msgspec.json.decode(data)
-                        event = kind.decode(), said.get("key") or said.get("nodeId")
-                        self.heard.setdefault(event, {})[port] = time.perf_counter()
-                        if kind == b"peer_removed" and event[1] not in self.stopped:
-                            self.lost += 1
-                    self._news.set()
-
-    def count(self, kind: str) -> int:
-        """Count the events of this type, once for each watcher and each key or member."""
-        return sum(len(at) for (each, _), at in self.heard.items() if each == kind)
-
-    async def all_heard(self, kind: str, subject: str, nodes: Collection[NodeProcess]) -> float:
-        """Wait until all these nodes have reported the event, and return the last arrival time."""
-        times = self.heard.setdefault((kind, subject), {})
-        async with asyncio.timeout(PATIENCE):
-            while len(times) < len(nodes) or any(node.port not in times for node in nodes):
-                await self._news.wait()
-                self._news.clear()
-        return max(times.values())
-
-
 def measure(size: Size) -> Values:
-    """Start a cluster, leave it idle, write to it, and then make some of its nodes fail."""
-    with started(size.nodes, size.at_once, keyed=size.keyed, warm=size.warm) as (nodes, seconds):
-        return {"start": seconds} | asyncio.run(_measure(nodes, size.skipped))
+    """Start a cluster, and return all the figures for its size."""
+    starting = started(size.nodes, size.at_once, keyed=size.keyed, warm=size.warm, rest=0)
+    with starting as (cluster, seconds):
+        return {"start": seconds} | asyncio.run(_measure(cluster, size))
 
 
 @contextmanager
@@ -160,148 +127,224 @@ def started(
             nodes.kill()
 
 
-async def _measure(cluster: Cluster, skipped: Collection[str]) -> Values:
-    watchers, nodes, turns = Watchers(), cluster.nodes, itertools.count()
-    for node in nodes:
-        await watchers.watch(node)
+async def _measure(cluster: Cluster, size: Size) -> Values:
+    async with AsyncExitStack() as stack:
+        ours, turns = await stack.enter_async_context(watched(cluster)), itertools.count()
+        systems: dict[str, Contender] = {"": ours}
+        if size.serf:
+            systems[SERF] = await stack.enter_async_context(serf_cluster(size.nodes))
+        await asyncio.sleep(REST)
+        values = await _freezes(systems, until_dead=size.serf)
+        await asyncio.sleep(SHORT_REST)
+        values |= await _deliveries(systems, turns)
+        if "p99" not in size.skipped:
+            costs = [
+                await write(ours, next(turns), pause=PERCENTILE_PAUSE)
+                for _ in range(PERCENTILE_WRITES)
+            ]
+            values["p99"] = percentile([cost.elapsed for cost in costs], 0.99)
+        if "row" not in size.skipped:
+            values |= await bursts(ours, turns)
+        await ours.wait_whole()
+        values["false_restart"] = await _restart(ours)
+        for prefix, each in systems.items():
+            crashes = [await _fail(each, victim, signal.SIGKILL) for victim in _victims(each)]
+            values[f"{prefix}killed"] = median(times["noticed"] for times in crashes)
+        if "tenth" not in size.skipped:
+            await asyncio.sleep(SHORT_REST)
+            values["tenth"] = (await crash(ours, size.nodes // 10)).elapsed
+        return values | {"lost": ours.lost}
 
-    async def single_writes(writes: int, pause: float) -> list[float]:
-        costs = [await write(watchers, nodes, next(turns), pause=pause) for _ in range(writes)]
-        return [cost.elapsed for cost in costs]
 
-    before = sum(map(cpu, nodes))
+async def _freezes(systems: Systems, *, until_dead: bool) -> Values:
+    """Freeze several nodes in turn, and measure the idle clusters in between.
+
+    Restarting a node can make the others extend their timeouts, so the clusters must rest before
+    the next freeze. Detecting a crash doesn't depend on those timeouts.
+    """
+    samples: dict[str, list[float]] = defaultdict(list)
+    ours, suspicions = systems[""], 0
+    victims = _victims(ours)
+    for victim in victims:
+        for prefix, each in systems.items():
+            times = await _fail(each, victim, signal.SIGSTOP, until_dead=until_dead)
+            samples[f"{prefix}frozen"].append(times["noticed"])
+            if until_dead:
+                samples[f"{prefix}dead"].append(times["dead"])
+        if victim != victims[-1]:
+            await asyncio.sleep(REST - IDLE)
+            ours.reports.clear()
+            idle = await asyncio.gather(*(_idle(each, victim) for each in systems.values()))
+            suspicions += ours.count("noticed")
+            for prefix, values in zip(systems, idle, strict=True):
+                for name, value in values.items():
+                    samples[prefix + name].append(value)
+    return {name: median(each) for name, each in samples.items()} | {"false_idle": suspicions}
+
+
+async def _idle(system: Contender, restarted: int) -> Values:
+    """Measure a node's CPU time and memory. Leave out the node that has only just started."""
+    nodes = [node for index, node in enumerate(system.nodes) if index != restarted]
+    before = mean(map(cpu, nodes))
     await asyncio.sleep(IDLE)
-    values = {"idle": (sum(map(cpu, nodes)) - before) * 60 / IDLE}
-    if "false_idle" not in skipped:
-        await asyncio.sleep(LONG_IDLE - IDLE)
-        values["false_idle"] = watchers.count("peer_suspected")
-    values["write"] = median(await single_writes(WRITES, PAUSE))
-    if "p99" not in skipped:
-        values["p99"] = percentile(await single_writes(PERCENTILE_WRITES, PERCENTILE_PAUSE), 0.99)
-    if "row" not in skipped:
-        values |= await bursts(watchers, cluster, turns)
-    await asyncio.to_thread(cluster.wait_whole, PATIENCE)
-    values["false_restart"] = await _restart(watchers, cluster)
-    # Restarting a node can make the others extend their timeouts, so let the cluster rest before
-    # each freeze. Detecting a crash doesn't depend on those timeouts.
-    for name, fail, rest in ("frozen", NodeProcess.pause, REST), ("killed", NodeProcess.kill, 3):
-        times = [await _fail(watchers, cluster, victim, fail, rest) for victim in nodes[-VICTIMS:]]
-        values[name] = median(times)
-    if "tenth" not in skipped:
-        await asyncio.sleep(10)
-        values["tenth"] = (await crash(watchers, nodes, len(nodes) // 10)).elapsed
-    return values | {"lost": watchers.lost}
+    return {
+        "idle": (mean(map(cpu, nodes)) - before) * 60 / IDLE,
+        "memory": median(resident(node.pid) for node in nodes),
+    }
+
+
+async def _deliveries(systems: Systems, turns: Iterator[int]) -> Values:
+    """Time single writes. Next to Serf, also time single messages and send a burst of them."""
+    work = {"write": (systems[""], "write")}
+    compared = systems if SERF in systems else {}
+    if compared:
+        # Serf has only one kind of event, which stands for both a write and a message.
+        work |= {"message": (systems[""], "message"), f"{SERF}write": (systems[SERF], "write")}
+    for each in compared.values():
+        await each.listen()
+    samples: dict[str, list[float]] = defaultdict(list)
+    # The systems take turns at sending, so that they don't compete for the cores.
+    for turn in itertools.islice(turns, WRITES):
+        for name, (each, kind) in work.items():
+            # Vary the pause by Serf's gossip interval, so that sends don't keep in step with it.
+            cost = await write(each, turn, pause=PAUSE + 0.2 * random.random(), kind=kind)
+            samples[name].append(cost.elapsed)
+    shares = {f"{prefix}share": await _share(each) for prefix, each in compared.items()}
+    return {name: median(each) for name, each in samples.items()} | shares
 
 
 async def write(
-    watchers: Watchers, nodes: list[NodeProcess], turn: int, count: int = 1, pause: float = PAUSE
+    system: Contender, turn: int, count: int = 1, pause: float = PAUSE, kind: str = "write"
 ) -> Cost:
-    """Write `count` keys to one node, and measure until every watcher has received them all."""
+    """Send `count` writes or messages to one node, and measure until every node has them all."""
     await asyncio.sleep(pause)
-    keys = [f"{turn}/{number}" for number in range(count)]
-    writer = await Connection.open(nodes[turn % len(nodes)].port)
-    before, began = sum(map(cpu, nodes)), time.perf_counter()
-    for key in keys:
-        await write_once(writer, key, 1)
-    writer.close()
-    ended = max([await watchers.all_heard("data_set", key, nodes) for key in keys])
-    return Cost(ended - began, sum(map(cpu, nodes)) - before)
+    everyone = range(len(system.nodes))
+    subjects = [f"{kind}/{turn}/{number}" for number in range(count)]
+    async with system.sender(turn % len(everyone)) as send:
+        before, began = sum(map(cpu, system.nodes)), time.perf_counter()
+        for subject in subjects:
+            await send(kind, subject)
+    ended = max([await system.reported("delivered", subject, everyone) for subject in subjects])
+    return Cost(ended - began, sum(map(cpu, system.nodes)) - before)
 
 
-async def bursts(watchers: Watchers, cluster: Cluster, turns: Iterator[int]) -> Values:
+async def _share(system: Contender) -> float:
+    """Send a burst of messages to the first node, and return the share that the others deliver."""
+    others = range(1, len(system.nodes))
+    subjects = [f"m/{number}" for number in range(IN_A_ROW)]
+    async with system.sender(0) as send:
+        deadline = time.perf_counter() + SHARE_WAIT
+        for subject in subjects:
+            await send("message", subject)
+    with suppress(TimeoutError):
+        async with asyncio.timeout(deadline - time.perf_counter()):
+            for subject in subjects:
+                await system.reported("delivered", subject, others)
+    times = (system.reports["delivered", subject] for subject in subjects)
+    arrived = sum(index in at and at[index] <= deadline for at in times for index in others)
+    await system.drain()
+    return arrived / (IN_A_ROW * len(others))
+
+
+async def bursts(ours: Gossipnode, turns: Iterator[int]) -> Values:
     """Send several bursts of writes, and return the median and range of their time and CPU time."""
     costs: list[Cost] = []
     for _ in range(BURSTS):
         if costs:
-            await asyncio.to_thread(cluster.wait_whole, PATIENCE)
-            await asyncio.sleep(REST if len(cluster.nodes) >= OVERLOADED else BURST_PAUSE)
-        costs.append(await write(watchers, cluster.nodes, next(turns), IN_A_ROW))
+            await ours.wait_whole()
+            await asyncio.sleep(REST if len(ours.nodes) >= OVERLOADED else BURST_PAUSE)
+        costs.append(await write(ours, next(turns), IN_A_ROW))
     elapsed, processor = zip(*costs, strict=True)
     return with_range("row", elapsed) | with_range("cpu", processor)
 
 
-async def _restart(watchers: Watchers, nodes: Cluster) -> int:
+async def _restart(ours: Gossipnode) -> int:
     """Restart nodes one by one, starting with the bootstrap peer, and count the suspicions."""
-    watchers.heard.clear()
-    for node in nodes.nodes[:RESTARTS]:
-        watchers.stopped.add(node.client.node_id())
+    ours.reports.clear()
+    for index, node in enumerate(ours.cluster.nodes[:RESTARTS]):
+        ours.stopped.add(node.client.node_id())
         await asyncio.to_thread(node.stop)
         await asyncio.to_thread(node.bring_up)
-        await watchers.watch(node)
-    await asyncio.to_thread(nodes.wait_whole)
-    watchers.stopped.clear()
-    return watchers.count("peer_suspected")
+        await ours.watch(index)
+    await ours.wait_whole()
+    ours.stopped.clear()
+    return ours.count("noticed")
+
+
+def _victims(system: Contender) -> range:
+    return range(len(system.nodes))[-VICTIMS:]
 
 
 async def _fail(
-    watchers: Watchers,
-    nodes: Cluster,
-    victim: NodeProcess,
-    fail: Callable[[NodeProcess], None],
-    rest: float,
-) -> float:
-    """Wait `rest` seconds, make a node fail, and return the seconds until all others suspect it.
+    system: Contender, victim: int, how: signal.Signals, *, until_dead: bool = False
+) -> Values:
+    """Send a signal to a node, and time each kind of report until all other nodes have made it.
 
     The node is restarted afterwards, so that the cluster keeps its size.
     """
-    # Vary the pause, so that failures begin at different points of the probe interval.
-    await asyncio.sleep(rest + random.random())
-    victim_id, others = victim.client.node_id(), [node for node in nodes if node is not victim]
-    watchers.stopped.add(victim_id)
-    watchers.heard.clear()
-    began = time.perf_counter()
-    fail(victim)
-    seconds = await watchers.all_heard("peer_suspected", victim_id, others) - began
-    await asyncio.to_thread(victim.kill)
-    await asyncio.to_thread(victim.bring_up)
-    await watchers.watch(victim)
-    await asyncio.to_thread(nodes.wait_whole, PATIENCE)
-    watchers.stopped.remove(victim_id)
-    return seconds
+    others = [index for index in range(len(system.nodes)) if index != victim]
+    async with system.failing(victim) as name:
+        # Vary the pause, so that failures begin at different points of the probe interval. Then
+        # forget the earlier failures, which Serf's log stream repeats when it is opened.
+        await asyncio.sleep(3 + random.random())
+        system.reports.clear()
+        began = time.perf_counter()
+        os.kill(system.nodes[victim].pid, how)
+        kinds = ("noticed", "dead") if until_dead else ("noticed",)
+        return {kind: await system.reported(kind, name, others) - began for kind in kinds}
 
 
-async def crash(watchers: Watchers, nodes: list[NodeProcess], count: int) -> Cost:
+async def crash(ours: Gossipnode, count: int) -> Cost:
     """Kill `count` nodes together, and measure until all other nodes suspect all of them.
 
-    The killed nodes are removed from `nodes`.
+    The killed nodes are removed from the cluster.
     """
+    nodes = ours.cluster.nodes
     ids = [each.client.node_id() for each in nodes[-count:]]
-    watchers.stopped.update(ids)
-    for each in ids:
-        watchers.heard.pop(("peer_suspected", each), None)
+    ours.stopped.update(ids)
+    ours.reports.clear()
     victims = [nodes.pop() for _ in ids]
     before, began = sum(map(cpu, nodes)), time.perf_counter()
     # Send the signals directly. `NodeProcess.kill` waits for each process to exit, which is slow
     # when the cores are busy.
     for each in victims:
         os.kill(each.pid, signal.SIGKILL)
-    heard = [await watchers.all_heard("peer_suspected", each, nodes) for each in ids]
+    heard = [await ours.reported("noticed", each, range(len(nodes))) for each in ids]
     for each in victims:
         each.wait_ended()
     return Cost(max(heard) - began, sum(map(cpu, nodes)) - before)
 
 
 TITLE = "Clusters of 5 to 150 nodes"
-SETUP = (
-    "This table shows how replication and failure detection change as a cluster grows. All the"
-    " nodes share the machine's cores, so the times for 20 or more nodes mostly show how long"
-    " the nodes wait for a core. Up to 64 nodes, every node connects to every other. In a"
-    " [larger cluster](operating/large-clusters.md), each node connects to a dozen or more of"
-    " the others."
-)
 METHOD = (
-    "After starting a cluster, the benchmark waits for a minute and then connects a watcher to"
-    " every node. A write or a failure is timed until the last watcher receives the event. The"
-    " 150-node cluster differs from the others in two ways. Its nodes have a cluster key, and"
-    " they are forked from a process that has already imported the code, which makes them start"
-    " faster."
+    "After starting a cluster, the benchmark connects a watcher to every node and waits for a"
+    " minute. A write or a failure is timed until the last watcher receives the event. The 150-node"
+    " cluster differs from the others in two ways. Its nodes have a cluster key, and they are"
+    " forked from a process that has already imported the code, which makes them start faster.\n\nA"
+    " Serf cluster runs next to the clusters of 5 and 20 nodes, and the systems take turns. One"
+    " program drives and observes both, using HTTP for gossipnode and the RPC protocol for Serf."
+    " Serf can delay events in order to coalesce them, and the benchmark avoids that delay: it"
+    " sends user events with coalescing turned off, and reads failures from each agent's log"
+    " stream."
 )
 FIGURES = {
     "write": Figure(
-        "Replicating a write (median)",
+        "Replicating a write",
         Unit.MILLISECONDS,
-        f"A client sends {WRITES} writes, {PAUSE} s apart, to one node after another. Each"
-        " write is timed from sending the request.",
+        f"A client sends {WRITES} writes, at least {PAUSE} s apart, to one node after another."
+        " Each write is timed from sending the request, and the result is the median.",
+    ),
+    "message": Figure(
+        "Delivering a message",
+        Unit.MILLISECONDS,
+        "Measured like a write. The messages alternate with the writes.",
+    ),
+    "share": Figure(
+        f"Share of a burst of {IN_A_ROW} messages that arrives",
+        Unit.PERCENT,
+        "One client sends all the messages to one node, and waits for each response before it"
+        " sends the next message. The result is the share that reaches the clients of the other"
+        f" nodes within {SHARE_WAIT} s of the first request, rounded down. Measured once.",
     ),
     "p99": Figure(
         "Replicating a write (99th percentile)",
@@ -326,14 +369,21 @@ FIGURES = {
         "Detecting a crashed node",
         Unit.MILLISECONDS,
         "The benchmark kills a node with `SIGKILL`, which closes its connections. The time"
-        f" ends when all other nodes suspect it. Median of {VICTIMS} crashes.",
+        " ends when all other nodes report it as suspected (gossipnode) or failed (Serf)."
+        f" Median of {VICTIMS} crashes.",
     ),
     "frozen": Figure(
         "Detecting a frozen node",
         Unit.SECONDS,
         "The benchmark pauses a node with `SIGSTOP`, which leaves its connections open. The"
-        " time ends when all other nodes suspect it. The cluster is idle for a minute before each"
-        f" pause. Median of {VICTIMS} pauses.",
+        " time ends as for a crash. The cluster is idle for a minute before each pause. Median of"
+        f" {VICTIMS} pauses.",
+    ),
+    "dead": Figure(
+        "Declaring a frozen node dead",
+        Unit.SECONDS,
+        "The time ends when all other nodes report the node as lost. Median of the same"
+        f" {VICTIMS} pauses.",
     ),
     "tenth": Figure(
         "Detecting a crash of 10% of the nodes",
@@ -350,14 +400,20 @@ FIGURES = {
         " 100-node cluster, and three at a time in the 150-node cluster. Measured once.",
     ),
     "idle": Figure(
-        "CPU time per idle minute",
-        Unit.SECONDS,
-        f"The total for all nodes, during {IDLE} s without requests.",
+        "CPU time per node per idle minute",
+        Unit.MILLISECONDS,
+        f"Measured for {IDLE} s without requests, in each of the {VICTIMS - 1} rests between the"
+        " pauses. Mean of the nodes, except the one that has just restarted.",
+    ),
+    "memory": Figure(
+        "Memory per idle node",
+        Unit.MEGABYTES,
+        "Resident memory at the end of those rests, without any keys. Median of the same nodes.",
     ),
     "false_idle": Figure(
         "False suspicions while idle",
         Unit.COUNT,
-        f"The number of times that a node suspects another during {LONG_IDLE} s without requests.",
+        "The number of times that a node suspects another during those rests.",
     ),
     "false_restart": Figure(
         "False suspicions in a rolling restart",
@@ -372,13 +428,25 @@ FIGURES = {
         " measurements.",
     ),
 }
+SERF_FIGURES = {
+    SERF + name: FIGURES[name]._replace(what=f"{FIGURES[name].what}, with Serf")
+    for name in ("write", "share", "killed", "frozen", "idle", "memory")
+}
+"""Serf's first report of a failure declares the node dead, so it has no figure `dead`."""
+
+
+def _figures(size: Size) -> dict[str, Figure]:
+    skipped = {*size.skipped, *(() if size.serf else WITH_SERF)}
+    ours = {name: figure for name, figure in FIGURES.items() if name not in skipped}
+    return ours | (SERF_FIGURES if size.serf else {})
+
+
 CASES = {
     f"nodes_{size.nodes}": Case(
-        f"{size.nodes} nodes",
-        METHOD,
-        partial(measure, size),
-        {name: figure for name, figure in FIGURES.items() if name not in size.skipped},
+        f"{size.nodes} nodes", METHOD, partial(measure, size), _figures(size)
     )
     for size in SIZES
 }
 """One case for each column, so that an interrupted run keeps the sizes that it has finished."""
+COMPARED = [f"nodes_{size.nodes}" for size in SIZES if size.serf]
+"""The cases that also measure Serf."""

@@ -1,4 +1,4 @@
-"""Measures messages, writes, queries and bursts of messages in a five-node cluster.
+"""Measures queries and bursts of messages in a five-node cluster.
 
 Each is timed from sending the request until all five clients have received it or replied.
 """
@@ -6,7 +6,7 @@ Each is timed from sending the request until all five clients have received it o
 import asyncio
 import time
 from collections.abc import Sequence
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, closing
 from statistics import median
 
 import msgspec
@@ -14,28 +14,24 @@ import msgspec
 from tests.benchmarks import nodes
 from tests.benchmarks.bursts import flood
 from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.benchmarks.http import Connection, post
+from tests.benchmarks.http import Connection
 from tests.benchmarks.streams import Stream, following, opened, posting
 
 ROUNDS = 50
 PAUSE = 0.1
-"""Seconds to wait before each request.
-
-A node stores a replicated write after a short delay, and that work must not overlap with the next
-measurement.
-"""
+"""Seconds to wait before each query."""
 BURST = 10_000
 BURSTS = 3
 MESSAGES = "/gossip/messages"
 
 
 def messaging() -> Values:
-    """Alternate writes, messages and queries, so that machine load affects them equally."""
+    """Time single queries, and then bursts of messages."""
     with nodes.cluster(5) as cluster:
         ports = [node.port for node in cluster]
-        write, message, query = asyncio.run(_medians(ports))
+        query = asyncio.run(_queries(ports))
         burst = median(_burst(ports) for _ in range(BURSTS))
-    return {"write": write, "message": message, "query": query, "burst": burst}
+    return {"query": query, "burst": burst}
 
 
 def _burst(ports: Sequence[int]) -> float:
@@ -45,40 +41,12 @@ def _burst(ports: Sequence[int]) -> float:
     return outcome.seconds
 
 
-async def _medians(ports: Sequence[int]) -> list[float]:
+async def _queries(ports: Sequence[int]) -> float:
     async with AsyncExitStack() as stack:
-
-        async def streams(path: str) -> list[Stream]:
-            return [await stack.enter_async_context(following(port, path)) for port in ports]
-
-        watchers = await streams("/gossip/events?types=data_set")
-        listeners = await streams(MESSAGES)
-        connections = [await Connection.open(port) for port in ports]
-        for connection in connections:
-            stack.callback(connection.close)
-        rounds = []
-        for number in range(ROUNDS):
-            at = number % len(ports)
-            write = post(b'{"key":"news","value":%d}' % number)
-            message = posting(MESSAGES, {"topic": "news", "value": number})
-            rounds.append(
-                (
-                    await _spread(connections[at], write, watchers),
-                    await _spread(connections[at], message, listeners),
-                    await _query(ports[at], listeners, connections),
-                )
-            )
-    return [median(times) for times in zip(*rounds, strict=True)]
-
-
-async def _spread(connection: Connection, request: bytes, streams: Sequence[Stream]) -> float:
-    await asyncio.sleep(PAUSE)
-    began = time.perf_counter()
-    answer = await connection.ask(request)
-    assert answer.status in {201, 202}, answer
-    for stream in streams:
-        await stream.events()
-    return time.perf_counter() - began
+        listeners = [await stack.enter_async_context(following(port, MESSAGES)) for port in ports]
+        connections = [stack.enter_context(closing(await Connection.open(port))) for port in ports]
+        asked = (ports[number % len(ports)] for number in range(ROUNDS))
+        return median([await _query(port, listeners, connections) for port in asked])
 
 
 async def _query(port: int, listeners: Sequence[Stream], repliers: Sequence[Connection]) -> float:
@@ -111,16 +79,6 @@ CASE = Case(
     " has one client that listens for messages. Each time is measured from sending the request.",
     messaging,
     {
-        "message": Figure(
-            "Delivering a message to all five clients",
-            Unit.MILLISECONDS,
-            f"Median of {ROUNDS} messages.",
-        ),
-        "write": Figure(
-            "Delivering a write to a watcher on each node, for comparison",
-            Unit.MILLISECONDS,
-            f"Median of {ROUNDS} writes, which alternate with the messages.",
-        ),
         "query": Figure(
             "Collecting the replies to a query from all five clients",
             Unit.MILLISECONDS,

@@ -1,10 +1,11 @@
 """Writes the figures as tables, for the terminal and for the manual."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
-from tests.benchmarks import many, versus_serf
+from tests.benchmarks import chart, many, overview
 from tests.benchmarks.case import Case, Figure, Values
+from tests.benchmarks.tables import Cells, table
 
 BEGIN = "<!-- `make bench` writes from here -->\n"
 END = "<!-- to here -->\n"
@@ -12,79 +13,74 @@ USERS_PAGE = "benchmarks.md"
 CONTRIBUTORS_PAGE = "internals/benchmarks.md"
 PAGES = USERS_PAGE, CONTRIBUTORS_PAGE
 """The paths of the pages in the manual's directory."""
-FOR_USERS = {"three_nodes", "throughput", "cost", "large"}
-"""The cases that follow the cluster sizes and Serf on the users' page.
-
-All other cases go on the contributors' page. Links in a case's text are relative to its page.
-"""
 
 
 def section(case: Case, values: Values) -> str:
     """Return the Markdown section for a case, with one row for each figure."""
-    rows = [
-        (figure.what, figure.write(name, values), figure.method)
-        for name, figure in case.figures.items()
-    ]
-    return f"## {case.title}\n\n{case.setup}\n\n{_table(('Measurement', 'Result', 'Method'), rows)}"
-
-
-def sizes_section(results: Mapping[str, Values]) -> str:
-    """Return the section that has a column for each cluster size, followed by the methods."""
-    header = ["Measurement", *(case.title for case in many.CASES.values())]
-    rows = [
-        [figure.what, *(_cell(figure, name, results[case]) for case in many.CASES)]
-        for name, figure in many.FIGURES.items()
-    ]
-    return (
-        f"## {many.TITLE}\n\n{many.SETUP}\n\n{_table(header, rows)}\n"
-        f"### How the clusters are measured\n\n{many.METHOD}\n\n{_methods(many.FIGURES)}"
-    )
-
-
-def serf_section(results: Mapping[str, Values]) -> str:
-    """Return the comparison with Serf, which has a column for each system at each cluster size."""
-    columns = {
-        f"{system}, {case.title}": (results[name], system)
-        for name, case in versus_serf.CASES.items()
-        for system in versus_serf.SYSTEMS
-    }
-    rows = [
-        [
-            figure.what,
-            *(figure.unit.write(values[f"{name} {system}"]) for values, system in columns.values()),
-        ]
-        for name, figure in versus_serf.FIGURES.items()
-    ]
-    return (
-        f"## {versus_serf.TITLE}\n\n{versus_serf.SETUP}\n\n"
-        f"{_table(['Measurement', *columns], rows)}\n"
-        f"### How the comparison is measured\n\n{versus_serf.METHOD}\n\n"
-        f"{_methods(versus_serf.FIGURES)}"
-    )
+    return _section(case, {name: each.write(name, values) for name, each in case.figures.items()})
 
 
 def sections(cases: Mapping[str, Case], results: Mapping[str, Values]) -> dict[str, list[str]]:
-    """Return the sections of each page, by the page's path in the manual's directory."""
-    pages = {USERS_PAGE: [sizes_section(results), serf_section(results)], CONTRIBUTORS_PAGE: []}
-    combined = many.CASES | versus_serf.CASES
+    """Return the sections of each page, by the page's path in the manual's directory.
+
+    The contributors' page has every method, and the figures that the users' page doesn't show.
+    The links in a case's text are relative to the contributors' page.
+    """
+    cells = Cells(cases, results)
+    users = overview.sections(cells)
+    contributors = [_sizes_section(cells)]
     for name, case in cases.items():
-        if name not in combined:
-            page = USERS_PAGE if name in FOR_USERS else CONTRIBUTORS_PAGE
-            pages[page].append(section(case, results[name]))
-    return pages
+        if name not in many.CASES:
+            rest = [figure for figure in case.figures if (name, figure) not in cells.shown]
+            contributors.append(_section(case, {each: cells.text(name, each) for each in rest}))
+    return {USERS_PAGE: users, CONTRIBUTORS_PAGE: contributors}
 
 
-def _methods(figures: Mapping[str, Figure]) -> str:
-    return "".join(f"- **{each.what}.** {each.method}\n" for each in figures.values())
+def publish(
+    manual: Path, cases: Mapping[str, Case], results: Mapping[str, Values], origin: str
+) -> None:
+    """Write both pages and the chart into the manual's directory. `origin` names the hardware."""
+    for page, parts in sections(cases, results).items():
+        refresh(manual / page, [origin, *parts])
+    (manual / chart.PATH).write_text(chart.draw(chart.series(results)))
 
 
-def _cell(figure: Figure, name: str, values: Values) -> str:
-    return figure.write(name, values) if name in values else "not measured"
+def _section(case: Case, texts: Mapping[str, str]) -> str:
+    """Return a table of the figures in `texts`, and list the methods of the other figures."""
+    parts = [f"## {case.title}\n", f"{case.setup}\n"]
+    rows = [(case.figures[name].what, it, case.figures[name].method) for name, it in texts.items()]
+    if rows:
+        parts.append(table(("Measurement", "Result", "Method"), rows))
+    if others := [figure for name, figure in case.figures.items() if name not in texts]:
+        parts += [f"The [main benchmarks](../{USERS_PAGE}) show these results:\n", _methods(others)]
+    return "\n".join(parts)
 
 
-def _table(header: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    first, *rest = (f"| {' | '.join(cells)} |\n" for cells in (header, *rows))
-    return "".join([first, "|---" * len(header) + "|\n", *rest])
+def _sizes_section(cells: Cells) -> str:
+    """Return the remaining figures of the cluster sizes, followed by the methods of all of them."""
+    rows = [
+        [figure.what, *(cells.text(case, name) for case in many.CASES)]
+        for name, figure in (many.FIGURES | many.SERF_FIGURES).items()
+        if not any((case, name) in cells.shown for case in many.CASES)
+    ]
+    header = ["Measurement", *(case.title for case in many.CASES.values())]
+    return (
+        f"## {many.TITLE}\n\n{many.METHOD}\n\n{table(header, rows)}\n"
+        f"These are the methods for this table and for the [main benchmarks](../{USERS_PAGE}):\n\n"
+        f"{_methods(many.FIGURES.values())}"
+    )
+
+
+def _methods(figures: Iterable[Figure]) -> str:
+    """List the methods. Figures that differ only in the server or backend share an item."""
+    names: dict[str, list[str]] = {}
+    for figure in figures:
+        names.setdefault(figure.method, []).append(figure.what)
+    return "".join(f"- **{_common(whats)}.** {method}\n" for method, whats in names.items())
+
+
+def _common(whats: Sequence[str]) -> str:
+    return whats[0] if len(whats) == 1 else whats[0].partition(" with ")[0]
 
 
 def surroundings(manual: Path) -> tuple[str, str]:

@@ -1,12 +1,15 @@
 """The layout of the tables on the two benchmark pages. These tests don't run any benchmark."""
 
 import shutil
+from collections import Counter
+from itertools import count
+from xml.etree import ElementTree as ET
 
 import pytest
 
-from tests.benchmarks import many, report, serf, versus_serf
+from tests.benchmarks import chart, many, report, serf
 from tests.benchmarks.__main__ import CASES, main, write
-from tests.benchmarks.case import Unit, with_range
+from tests.benchmarks.case import Figure, Unit, Values, with_range
 from tests.repository.test_documentation_links import is_current, links
 from tests.support.git_revision import ROOT
 
@@ -17,48 +20,73 @@ def headings(text: str) -> list[str]:
     return [line for line in text.splitlines() if line.startswith("#")]
 
 
-def test_size_table_has_column_per_size_and_row_per_measurement() -> None:
-    results = {name: {} for name in many.CASES} | {
-        "nodes_5": {"write": 0.0104},
-        "nodes_150": {"write": 0.456, "lost": 0.0},
-    }
-    lines = report.sizes_section(results).splitlines()
-    header, rule, *rows = (line for line in lines if line.startswith("|"))
-    assert header == "| Measurement | 5 nodes | 20 nodes | 50 nodes | 100 nodes | 150 nodes |"
-    assert rule == "|---|---|---|---|---|---|"
-    cells = {what: rest for what, *rest in (row[2:-2].split(" | ") for row in rows)}
-    assert list(cells) == [figure.what for figure in many.FIGURES.values()]
-    assert cells[many.FIGURES["write"].what] == ["10 ms", *["not measured"] * 3, "460 ms"]
-    assert cells[many.FIGURES["lost"].what] == [*["not measured"] * 4, "0"]
+def page(results: dict[str, Values], path: str = report.USERS_PAGE) -> str:
+    return "\n".join(report.sections(CASES, results)[path])
+
+
+def rows(text: str, heading: str) -> dict[str, list[str]]:
+    section = text.partition(f"## {heading}\n")[2].partition("\n## ")[0]
+    lines = (line[2:-2].split(" | ") for line in section.splitlines() if line.startswith("| "))
+    return {what: cells for what, *cells in lines}
+
+
+def test_size_table_has_column_per_size() -> None:
+    results = RESULTS | {"nodes_20": {}, "nodes_150": {"write": 0.456}}
+    cells = rows(page(results), many.TITLE)
+    assert cells["Measurement"] == ["5 nodes", "20 nodes", "50 nodes", "100 nodes", "150 nodes"]
+    expected = ["1,000 ms", "not measured", "1,000 ms", "1,000 ms", "460 ms"]
+    assert cells["Replicating a write"] == expected
 
 
 def test_size_table_shows_median_and_range_of_bursts() -> None:
     results = RESULTS | {"nodes_100": with_range("row", [13, 9.5, 41, 12, 15])}
-    assert "| 13 s (9.5 s to 41 s) |" in report.sizes_section(results)
+    assert "| 13 s (9.5 s to 41 s) |" in page(results)
 
 
-def test_report_explains_each_cluster_size_measurement_only_once() -> None:
-    page = "\n".join(report.sections(CASES, RESULTS)[report.USERS_PAGE])
-    for method in many.METHOD, *(figure.method for figure in many.FIGURES.values()):
-        assert page.count(method) == 1, method
+def test_each_figure_appears_once_apart_from_comparison_with_serf(monkeypatch) -> None:
+    monkeypatch.setattr(Figure, "write", lambda _, name, values: f"<{values[name]}>")
+    numbers = count(1)
+    results = {name: {each: next(numbers) for each in case.figures} for name, case in CASES.items()}
+    text = "".join(page(results, path) for path in report.PAGES)
+    expected = Counter(number for values in results.values() for number in values.values())
+    shared = "write", "killed", "frozen", "idle"
+    expected.update(results[case][name] for case in many.COMPARED for name in shared)
+    assert {number: text.count(f"<{number}>") for number in expected} == expected
 
 
-def test_serf_comparison_has_all_measurements_for_each_system_and_cluster_size() -> None:
-    results = {
-        "serf_5": RESULTS["serf_5"] | {"memory gossipnode": 1e6, "memory Serf": 2e6},
-        "serf_20": RESULTS["serf_20"] | {"memory gossipnode": 3e6, "memory Serf": 4e6},
+def test_methods_appear_only_on_contributors_page() -> None:
+    users, contributors = (page(RESULTS, path) for path in report.PAGES)
+    for method in {figure.method for case in CASES.values() for figure in case.figures.values()}:
+        assert method in contributors
+        assert method not in users
+
+
+def test_serf_comparison_uses_results_of_cluster_sizes() -> None:
+    results = RESULTS | {
+        "nodes_5": RESULTS["nodes_5"] | {"frozen": 1, "serf_frozen": 2, "dead": 61},
+        "nodes_20": RESULTS["nodes_20"] | {"frozen": 3, "serf_frozen": 4, "dead": 63},
     }
-    lines = report.serf_section(results).splitlines()
-    header, _, *rows = (line[2:-2].split(" | ") for line in lines if line.startswith("|"))
-    assert header[1:] == [
+    cells = rows(page(results), "Comparison with Serf")
+    assert cells["Measurement"] == [
         "gossipnode, 5 nodes",
         "Serf, 5 nodes",
         "gossipnode, 20 nodes",
         "Serf, 20 nodes",
     ]
-    cells = {what: rest for what, *rest in rows}
-    assert list(cells) == [figure.what for figure in versus_serf.FIGURES.values()]
-    assert cells["Memory per idle node"] == ["1 MB", "2 MB", "3 MB", "4 MB"]
+    assert cells["Detecting a frozen node"] == ["1 s", "2 s", "3 s", "4 s"]
+    same = "same as detecting it"
+    assert cells["Declaring a frozen node dead"] == ["61 s", same, "63 s", same]
+
+
+@pytest.mark.parametrize("longest", [0.011, 0.52, 0.6, 7.3])
+def test_chart_keeps_every_point_inside_picture(longest: float) -> None:
+    lines = {"gossipnode": {5: 0.006, 150: longest}, "Serf": {5: 0.01, 20: 0.01}}
+    svg = ET.fromstring(chart.draw(lines))
+    points = svg.findall("{*}circle")
+    assert len(points) == 4
+    for point in points:
+        assert 0 < float(point.attrib["cx"]) < float(svg.attrib["width"])
+        assert 0 < float(point.attrib["cy"]) < float(svg.attrib["height"])
 
 
 def test_percentage_just_below_100_is_not_rounded_up() -> None:
@@ -69,7 +97,7 @@ def test_percentage_just_below_100_is_not_rounded_up() -> None:
 def test_missing_serf_stops_benchmarks_with_advice(monkeypatch, tmp_path, capsys) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr(serf, "UNPACKED", tmp_path)
-    monkeypatch.setattr("sys.argv", ["benchmarks", "serf_5"])
+    monkeypatch.setattr("sys.argv", ["benchmarks", "nodes_5"])
     with pytest.raises(SystemExit) as stopped:
         main()
     assert stopped.value.code == 2
@@ -78,22 +106,23 @@ def test_missing_serf_stops_benchmarks_with_advice(monkeypatch, tmp_path, capsys
 
 @pytest.mark.parametrize("path", report.PAGES)
 def test_benchmarks_page_in_docs_has_same_headings_as_generated_report(path: str) -> None:
-    page = (ROOT / "docs" / path).read_text()
-    published = page.partition(report.BEGIN)[2].partition(report.END)[0]
-    assert headings(published) == headings("\n".join(report.sections(CASES, RESULTS)[path]))
+    text = (ROOT / "docs" / path).read_text()
+    published = text.partition(report.BEGIN)[2].partition(report.END)[0]
+    assert headings(published) == headings(page(RESULTS, path))
 
 
-def test_finished_run_rewrites_both_pages_with_valid_links(monkeypatch, tmp_path) -> None:
+def test_finished_run_rewrites_chart_and_both_pages_with_valid_links(monkeypatch, tmp_path) -> None:
     monkeypatch.setattr("tests.benchmarks.__main__.KEPT", tmp_path / "results.jsonl")
     monkeypatch.setattr("tests.benchmarks.__main__.measure", lambda _: RESULTS.items())
     monkeypatch.setattr("tests.benchmarks.record.measured_revision", lambda: "abc")
     monkeypatch.setattr("tests.benchmarks.record.identify", lambda: "a machine")
     manual = shutil.copytree(ROOT / "docs", tmp_path / "docs")
-    for page in ROOT.glob("*.md"):
-        shutil.copy(page, tmp_path)
-    assert write(manual, [], "Revision abc.\n") == []
+    for file in ROOT.glob("*.md"):
+        shutil.copy(file, tmp_path)
+    assert write(manual, [], "A machine.\n") == []
+    assert (manual / chart.PATH).read_text() == chart.draw(chart.series(RESULTS))
     for path, sections in report.sections(CASES, RESULTS).items():
         before, after = report.surroundings(ROOT / "docs" / path)
-        expected = "\n".join([before, "Revision abc.\n", *sections, after])
+        expected = "\n".join([before, "A machine.\n", *sections, after])
         assert (manual / path).read_text() == expected
         assert [link for link in links(manual / path) if not is_current(*link)] == []

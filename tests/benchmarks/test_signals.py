@@ -24,7 +24,7 @@ def measure(names):
     return []
 
 signal.signal(signal.SIGHUP, signal.Handlers[sys.argv[1]])
-sys.argv[1:] = ["cost"]
+sys.argv[1:] = ["restart"]
 benchmarks.measure = measure
 benchmarks.main()
 """

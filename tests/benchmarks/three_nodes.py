@@ -60,7 +60,7 @@ def three_nodes(keys: int = KEYS) -> Values:
             return median(load(nodes).elapsed for _ in range(ROUNDS))
 
         values |= {load.__name__: 1 / seconds(load) for load in (reads, writes, single_writes)}
-        return values | {load.__name__: seconds(load) for load in (watchers, command)}
+        return values | {"command": seconds(command)}
 
 
 def batches(nodes: Cluster, numbers: range) -> Cost:
@@ -207,7 +207,7 @@ def _client(nodes: Cluster) -> Client:
 CASE = Case(
     "Reads and writes in a three-node cluster",
     f"The benchmark first fills the cluster with {KEYS:,} keys, each with an object of 100 bytes."
-    " All clients connect to the same node. `Client` is the [Python client](clients/keys.md).",
+    " All clients connect to the same node. `Client` is the [Python client](../clients/keys.md).",
     three_nodes,
     {
         "reads": Figure(
@@ -227,12 +227,6 @@ CASE = Case(
             Unit.PER_SECOND,
             f"The client calls `Client.set()` for {SINGLE_KEYS} keys, one after another. Median"
             f" of {ROUNDS} runs.",
-        ),
-        "watchers": Figure(
-            f"Notifying {WATCHERS:,} watchers of a write",
-            Unit.MILLISECONDS,
-            "Time from sending the write until the last watcher receives the event. Median of"
-            f" {ROUNDS} runs of {CHANGES} writes each.",
         ),
         "batches": Figure(
             "Keys written in batches",

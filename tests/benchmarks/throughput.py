@@ -3,14 +3,13 @@
 import asyncio
 import time
 from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import ExitStack, closing
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
 from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.benchmarks.cost import IDLE_SECONDS
 from tests.benchmarks.http import Connection, get, write_once
 from tests.benchmarks.load import CONNECTIONS, SECONDS, requests, write
 from tests.benchmarks.nodes import PATIENCE, Process, cpu, settle, single, split
@@ -22,6 +21,8 @@ from tests.support.ports import free_port
 from tests.support.temporary_projects import Checkout
 
 ROUNDS = 5
+IDLE_SECONDS = 20
+SERVERS = {"split": "Daphne, a worker and Redis", "daphne": "Daphne", "rungossip": "`rungossip`"}
 
 _PAUSE = 0.05
 """Seconds between two writes, so that each one is replicated separately."""
@@ -43,7 +44,8 @@ def throughput() -> Values:
         for node in *nodes.values(), edited:
             node.client.set("key", {"status": "active", "timestamp": 1234567890})
             settle(node)
-        values = _idle({"rungossip": [own], "daphne": [daphne], "split": [web, worker, redis]})
+        # `many` measures an idle `rungossip` process.
+        values = _idle({"daphne": [daphne], "split": [web, worker, redis]})
         readers = nodes | {"long_path": edited}
         values |= _alternate("reads", readers, lambda node: _rate(node, lambda _: _READ, 200))
         values |= _alternate("writes", nodes, lambda node: _rate(node, write, 201))
@@ -103,12 +105,13 @@ async def _replication(node: NodeProcess, peer: NodeProcess) -> float:
     return median(times)
 
 
-def _rows(name: str, what: str, unit: Unit, method: str) -> dict[str, Figure]:
-    """Return a row for each server. Only the first row describes the method."""
+def _rows(
+    name: str, what: str, unit: Unit, method: str, servers: Iterable[str] = SERVERS
+) -> dict[str, Figure]:
+    """Return a figure for each server."""
     return {
-        f"rungossip_{name}": Figure(f"{what} with `rungossip`", unit, method),
-        f"daphne_{name}": Figure(f"{what} with Daphne", unit, "As above."),
-        f"split_{name}": Figure(f"{what} with Daphne, a worker and Redis", unit, "As above."),
+        f"{server}_{name}": Figure(f"{what} with {SERVERS[server]}", unit, method)
+        for server in servers
     }
 
 
@@ -118,9 +121,7 @@ CASE = Case(
     " with a worker (`rungossip --no-web`) and Redis. The node has no peers, except when"
     f" replication is measured. For reads and writes, a client opens {CONNECTIONS} connections and"
     f" sends one request at a time on each, for {SECONDS} s. Each result under load is the median"
-    f" of {ROUNDS} runs, and the runs alternate between the servers. By default, API requests skip"
-    " Django's middleware. [Some Django settings](reference/project.md) send them through the"
-    " middleware, which is much slower.",
+    f" of {ROUNDS} runs, and the runs alternate between the servers.",
     throughput,
     {
         **_rows("reads", "Reads", Unit.PER_SECOND, "`GET /gossip/data/:key` for one small value."),
@@ -151,12 +152,14 @@ CASE = Case(
             Unit.SECONDS,
             f"Total of all the node's processes, including Redis. Measured for {IDLE_SECONDS} s"
             " and scaled to a minute.",
+            ("split", "daphne"),
         ),
         **_rows(
             "memory",
             "Idle memory",
             Unit.MEGABYTES,
             "Total resident memory of all the node's processes, including Redis, before any load.",
+            ("split", "daphne"),
         ),
     },
 )

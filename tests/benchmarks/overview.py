@@ -1,0 +1,158 @@
+"""The sections of the users' page, which has the figures that people need to plan a cluster."""
+
+from tests.benchmarks import chart, large, many, three_nodes, throughput
+from tests.benchmarks.case import Unit
+from tests.benchmarks.load import CONNECTIONS
+from tests.benchmarks.tables import Cells, table
+
+
+def sections(cells: Cells) -> list[str]:
+    """Return the sections in the order of the page."""
+    return ["\n".join(part(cells)) for part in (_site, _servers, _sizes, _serf, _store, _million)]
+
+
+def _site(cells: Cells) -> list[str]:
+    rows = [
+        [what, *(cells.text(case, f"{backend}_{call}") for backend in ("gossip", "redis"))]
+        for what, case, call in (
+            ("Read, with the node in the same ASGI process", "caches", "get"),
+            ("Read in a WSGI worker, with the node in another process", "wsgi_reads", "get"),
+            ("Write, with the node in the same ASGI process", "caches", "set"),
+        )
+    ]
+    return [
+        "## Reads and writes in a Django site\n",
+        (
+            "A view that reads a small value through [`GossipCache`](reference/cache.md) doesn't"
+            " use the network. For comparison, Django's `RedisCache` connects to a server on the"
+            " same machine. A write with `GossipCache` waits for the disk, whereas a write with"
+            " `RedisCache` doesn't.\n"
+        ),
+        table(("Measurement", "`GossipCache`", "`RedisCache`"), rows),
+    ]
+
+
+def _servers(cells: Cells) -> list[str]:
+    def cell(name: str) -> str:
+        if name in throughput.CASE.figures:
+            return cells.text("throughput", name)
+        return "[see below](#comparison-with-serf)"
+
+    rows = [
+        [what, *(cell(f"{server}_{name}") for server in throughput.SERVERS)]
+        for name, what in (
+            ("reads", "Reads"),
+            ("writes", "Durable writes"),
+            ("replication", "Replicating a write to one peer"),
+            ("watchers", f"Notifying {three_nodes.WATCHERS:,} watchers of a write"),
+            ("cpu", "CPU time per idle minute"),
+            ("memory", "Memory while idle"),
+        )
+    ]
+    return [
+        "## Servers\n",
+        (
+            "This table compares three ways to run a single node. Reads and writes are HTTP"
+            f" requests on {CONNECTIONS} connections. CPU time and memory are the totals of all the"
+            " node's processes, including Redis.\n"
+        ),
+        table(("Measurement", *throughput.SERVERS.values()), rows),
+        (
+            "By default, API requests skip Django's middleware. [Some Django"
+            " settings](reference/project.md) send them through the middleware, which slows reads"
+            f" with `rungossip` to {cell('long_path_reads')}.\n"
+        ),
+    ]
+
+
+def _sizes(cells: Cells) -> list[str]:
+    rows = [
+        [many.FIGURES[name].what, *(cells.text(case, name) for case in many.CASES)]
+        for name in ("write", "row", "killed", "frozen", "start", "idle")
+    ]
+    return [
+        f"## {many.TITLE}\n",
+        (
+            "All the nodes share the machine's cores, so the times for 20 or more nodes mostly show"
+            " how long the nodes wait for a core. Up to 64 nodes, every node connects to every"
+            " other. In a [larger cluster](operating/large-clusters.md), each node connects to a"
+            " dozen or more of the others.\n"
+        ),
+        f"![{chart.alternative_text(chart.series(cells.results))}]({chart.PATH})\n",
+        (
+            "A write is timed until it has reached every node, and a failure until every other node"
+            " suspects the failed one. These times are medians, and parentheses show the range. A"
+            " crashed node's connections close, whereas a frozen node's connections stay open.\n"
+        ),
+        table(("Measurement", *(case.title for case in many.CASES.values())), rows),
+    ]
+
+
+def _serf(cells: Cells) -> list[str]:
+    # Serf has a single event for a write and a message, and a single report of a failure.
+    same = {"message": "same as a write", "dead": "same as detecting it"}
+    header = ["Measurement"]
+    rows = {
+        name: [many.FIGURES[name].what]
+        for name in ("write", "message", "killed", "frozen", "dead", "idle", "memory")
+    }
+    for case in many.COMPARED:
+        header += (f"{system}, {many.CASES[case].title}" for system in ("gossipnode", "Serf"))
+        for name, row in rows.items():
+            # Serf needs seconds to detect a crash, and gossipnode milliseconds.
+            unit = Unit.SECONDS if name == "killed" else None
+            theirs = same.get(name) or cells.text(case, many.SERF + name, unit)
+            row.extend((cells.text(case, name), theirs))
+    return [
+        "## Comparison with Serf\n",
+        (
+            "[Serf](https://github.com/hashicorp/serf) is another program that uses gossip to track"
+            " the members of a cluster and to broadcast events. gossipnode's columns come from the"
+            " clusters in the previous section, and Serf is given the same work. Both use their"
+            " default settings. Serf stores nothing on disk, whereas gossipnode saves every write."
+            " Serf has no key-value store, so it sends a user event wherever gossipnode sends a"
+            " [message](clients/messages.md) or a write.\n"
+        ),
+        table(header, rows.values()),
+        (
+            "The defaults make different trade-offs. Serf sends events to a few nodes every 200 ms"
+            " over UDP, whereas gossipnode sends them immediately over connections that it keeps"
+            " open. gossipnode reports a suspicion early, and waits for a minute before it declares"
+            " the node dead. Serf doesn't report suspicions to clients, so its first report already"
+            " declares the node dead.\n"
+        ),
+        (
+            "The crashes in this benchmark favor gossipnode. When a process is killed, the"
+            " operating system closes its connections and refuses new ones, which gossipnode"
+            " notices immediately. Serf has to wait until a probe times out. A machine that loses"
+            " power or its network sends no such signal, so use the results for a frozen node to"
+            " compare that case.\n"
+        ),
+    ]
+
+
+def _store(cells: Cells) -> list[str]:
+    names = "reads", "writes", "single_writes", "batches", "memory", "restart", "join"
+    return [
+        f"## {three_nodes.CASE.title}\n",
+        (
+            f"The cluster stores {three_nodes.KEYS:,} keys, each with an object of 100 bytes. All"
+            f" clients connect to the same node, and the first two rows use {CONNECTIONS}"
+            " connections.\n"
+        ),
+        _results(cells, "three_nodes", *names),
+    ]
+
+
+def _million(cells: Cells) -> list[str]:
+    return [
+        f"## {large.CASE.title}\n",
+        f"One node stores {large.KEYS:,} keys, each with an object of 200 bytes.\n",
+        _results(cells, "large", "memory", "start", "join", "database"),
+    ]
+
+
+def _results(cells: Cells, case: str, *names: str) -> str:
+    figures = cells.cases[case].figures
+    rows = [(figures[name].what, cells.text(case, name)) for name in names]
+    return table(("Measurement", "Result"), rows)

@@ -1,0 +1,29 @@
+"""Formats the tables of the benchmark pages and their cells."""
+
+from collections.abc import Iterable, Mapping, Sequence
+
+from tests.benchmarks.case import Case, Unit, Values
+
+
+class Cells:
+    """Formats the results, and remembers which figures a page has already shown."""
+
+    def __init__(self, cases: Mapping[str, Case], results: Mapping[str, Values]) -> None:
+        self.cases = cases
+        self.results = results
+        self.shown: set[tuple[str, str]] = set()
+        """The names of the case and the figure for each cell so far."""
+
+    def text(self, case: str, name: str, unit: Unit | None = None) -> str:
+        """Format a figure of a case, in the figure's own unit unless another one is given."""
+        self.shown.add((case, name))
+        figure = self.cases[case].figures.get(name)
+        if figure is None or name not in self.results[case]:
+            return "not measured"
+        return figure._replace(unit=unit or figure.unit).write(name, self.results[case])
+
+
+def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """Return a Markdown table."""
+    first, *rest = (f"| {' | '.join(cells)} |\n" for cells in (header, *rows))
+    return "".join([first, "|---" * len(header) + "|\n", *rest])

@@ -71,6 +71,15 @@ def printed_lines(program: str) -> list[str]:
 
 def commands(*pages: str) -> list[Command]:
     """All commands in the console blocks of these pages, in their order."""
-    joined = "".join(code_blocks(text_of(*pages), "console")).replace("\\\n", "")
-    typed = re.split(r"^\$ ", joined, flags=re.MULTILINE)[1:]
+    return _commands_in("".join(code_blocks(text_of(*pages), "console")))
+
+
+def console_blocks(page: str, heading: str) -> list[list[Command]]:
+    """Return the commands of each console block under this second-level heading."""
+    section = text_of(page).split(f"\n## {heading}\n")[1].partition("\n## ")[0]
+    return [_commands_in(block) for block in code_blocks(section, "console")]
+
+
+def _commands_in(transcript: str) -> list[Command]:
+    typed = re.split(r"^\$ ", transcript.replace("\\\n", ""), flags=re.MULTILINE)[1:]
     return [Command(*each.strip().partition("\n")[::2]) for each in typed]

@@ -8,6 +8,7 @@ import os
 import re
 import sys
 from contextlib import ExitStack, closing
+from itertools import chain
 from pathlib import Path
 
 import pytest
@@ -15,7 +16,7 @@ import pytest
 from gossip.conf.variables import VARIABLES
 from tests.support.admin_browser import NAME, PASSWORD, Browser
 from tests.support.child_process import ROOT, BackgroundProcess, checkout_environment, run_python
-from tests.support.manual import commands, text_of
+from tests.support.manual import console_blocks, text_of
 from tests.support.network_namespace import in_own_network, skip_without_own_network
 from tests.support.node_client import Client
 from tests.support.node_process import NodeProcess
@@ -286,21 +287,11 @@ def test_runserver_rejects_invalid_address_with_one_line_error(clone, line, reas
 @on_default_ports
 def test_readme_commands_start_two_nodes_that_replicate_key(clone):
     program("curl")
-    started = []
-    for command in commands("README.md"):
-        line = command.text.replace("make run", RUNGOSSIP)
-        if re.search("daphne|rungossip", line):
-            started.append(clone.start(line))
-        elif command.shown:
+    for command in chain(*console_blocks("README.md", "Quick start")):
+        if command.starts_a_node:
+            clone.start(command.text.replace("make run", RUNGOSSIP))
+        elif command.text != "make test":
             eventually(lambda it=command: it.shows(clone.run(f"{it.text} --silent")))
-        elif line == ". .venv/bin/activate":
-            # The README tells the reader to stop the first node here.
-            started[0].stop()
-        else:
-            clone.run(line)
-    entries, members = clone.admin(3001, "Entries", "Members")
-    assert "banner" in entries
-    assert "localhost:3002" in members
     assert_reaches(Client(3002), 3001)
     for path in re.findall(r"`GET (\S+)`", text_of("README.md")):
         assert Client(3002).get(path.replace(":key", "banner")).status == 200

@@ -34,9 +34,7 @@ def _site(cells: Cells) -> list[str]:
 
 def _servers(cells: Cells) -> list[str]:
     def cell(name: str) -> str:
-        if name in throughput.CASE.figures:
-            return cells.text("throughput", name)
-        return "[see below](#comparison-with-serf)"
+        return cells.text("throughput", name)
 
     rows = [
         [what, *(cell(f"{server}_{name}") for server in throughput.SERVERS)]

@@ -3,7 +3,7 @@
 import asyncio
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, closing
 from pathlib import Path
 from statistics import median
@@ -44,8 +44,7 @@ def throughput() -> Values:
         for node in *nodes.values(), edited:
             node.client.set("key", {"status": "active", "timestamp": 1234567890})
             settle(node)
-        # `many` measures an idle `rungossip` process.
-        values = _idle({"daphne": [daphne], "split": [web, worker, redis]})
+        values = _idle({"rungossip": [own], "daphne": [daphne], "split": [web, worker, redis]})
         readers = nodes | {"long_path": edited}
         values |= _alternate("reads", readers, lambda node: _rate(node, lambda _: _READ, 200))
         values |= _alternate("writes", nodes, lambda node: _rate(node, write, 201))
@@ -105,13 +104,11 @@ async def _replication(node: NodeProcess, peer: NodeProcess) -> float:
     return median(times)
 
 
-def _rows(
-    name: str, what: str, unit: Unit, method: str, servers: Iterable[str] = SERVERS
-) -> dict[str, Figure]:
+def _rows(name: str, what: str, unit: Unit, method: str) -> dict[str, Figure]:
     """Return a figure for each server."""
     return {
-        f"{server}_{name}": Figure(f"{what} with {SERVERS[server]}", unit, method)
-        for server in servers
+        f"{server}_{name}": Figure(f"{what} with {title}", unit, method)
+        for server, title in SERVERS.items()
     }
 
 
@@ -152,14 +149,12 @@ CASE = Case(
             Unit.SECONDS,
             f"Total of all the node's processes, including Redis. Measured for {IDLE_SECONDS} s"
             " and scaled to a minute.",
-            ("split", "daphne"),
         ),
         **_rows(
             "memory",
             "Idle memory",
             Unit.MEGABYTES,
             "Total resident memory of all the node's processes, including Redis, before any load.",
-            ("split", "daphne"),
         ),
     },
 )

@@ -29,7 +29,7 @@ from gossip.stores.loading import Contents, contents
 from gossip.stores.location import database_name
 from gossip.stores.lock import NO_PORT
 from gossip.stores.rows import stored_epoch
-from gossip.utils.log import get_logger
+from gossip.utils.log import Outage, get_logger
 from gossip.utils.loopback import is_loopback
 
 LISTENS_WITHIN: Final = 10.0
@@ -54,7 +54,7 @@ class Vacancy:
         self._last = lease.LastWorker(inf, 0, None)
         self._free_from = -inf
         """The time from which a missing lease means that the node has no worker."""
-        self._warned = False
+        self._outage = Outage("lease")
         self.worker_seen = False
         """Whether a worker has been found, even if it has stopped since then."""
 
@@ -83,7 +83,7 @@ class Vacancy:
                 if await self._is_vacant():
                     return True
             except RedisUnavailable as error:
-                self._warn(
+                self._outage.begin(
                     f"Writes fail until Redis works ({error}). Check that Redis is running, and"
                     " that GOSSIP_REDIS_URL is correct."
                 )
@@ -169,11 +169,6 @@ class Vacancy:
         hosts = parse_redis_url(self._settings.redis_url or "").hosts
         on_loopback = all(is_loopback(host) for host, _ in hosts)
         return self._own_redis or (on_loopback and self._settings.bound_to_loopback)
-
-    def _warn(self, detail: str) -> None:
-        if not self._warned:
-            self._warned = True
-            _log.warning("lease_failing", detail=detail)
 
 
 def _continues(store: bytes | None, name: str, ours: Contents) -> bool:

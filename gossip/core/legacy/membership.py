@@ -26,6 +26,7 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
+from gossip.core.config import SWEEP_INTERVAL
 from gossip.core.context import CloseCode, Context
 from gossip.core.events import Fetched, LinkId
 from gossip.core.legacy.bridges import Bridges
@@ -148,6 +149,8 @@ class LegacyNodes:
         self._updates = UpdateRelay(context, broadcaster, self._bridges, self.states)
         broadcaster.on_new_entry = self._updates.forward
         broadcaster.grant = self._updates.grant
+        self._last_tick: int | None = None
+        """The wall-clock time of the previous call to `tick`, in milliseconds."""
 
     # Messages
 
@@ -292,6 +295,21 @@ class LegacyNodes:
         self._bridges.tick()
         self._updates.tick()
         self._heartbeats.tick()
+        self._rejoin_after_pause()
+
+    def _rejoin_after_pause(self) -> None:
+        """Send our `join` to the legacy nodes again if a pause has made us miss a heartbeat.
+
+        A legacy node removes a silent peer without closing the connection, and then ignores that
+        peer's heartbeats. The pause is measured on the wall clock, because legacy nodes use that
+        clock too, and because the monotonic clock stops while the machine sleeps.
+        """
+        now = self._context.now.wall
+        last, self._last_tick = self._last_tick, now
+        longest = max(self._config.heartbeat_interval, 2 * SWEEP_INTERVAL)
+        if last is not None and (now - last) / 1000 > longest:
+            for link in self._context.links.legacy():
+                self._joining.introduce(link)
 
     def introduce(self, link: Link, record: PeerRecord, new: bool) -> None:
         """Send a list of our other peers to a node that has just joined.

@@ -283,6 +283,27 @@ def test_heartbeat_ttl_is_one_for_legacy_peers_and_zero_for_non_legacy_peers() -
     assert subject.receive(1, join("a")) == []
 
 
+@pytest.mark.parametrize("clock", ["both", "wall"])
+def test_legacy_peer_receives_second_join_after_machine_was_paused(clock: str) -> None:
+    """The legacy node may have been paused too, and then have removed us without disconnecting.
+
+    The monotonic clock runs while a process is stopped, but not while its machine sleeps.
+    """
+    subject = Subject()
+    subject.joined(1, "a")
+    subject.legacy(2, "p")
+    assert "join" not in kinds(subject.hear(25, a=1, p=2), 2)
+
+    if clock == "both":
+        subject.monotonic += 90
+    else:
+        subject.skew += 90_000
+    effects = subject.hear(25, a=1, p=2)
+    joins = [it["data"].get("nodeId") for it in sent(effects, 2) if it["type"] == "join"]
+    assert joins == [subject.own().node_id]
+    assert "join" not in kinds(effects, 1)
+
+
 def test_signed_heartbeats_from_legacy_peer_do_not_prevent_key_expiry_after_restart() -> None:
     first = Subject()
     stored = [it.peer for it in first.legacy(1, "p") if isinstance(it, StorePeer)]

@@ -371,6 +371,8 @@ def forget(node_id: str) -> None:
         ForgetRefused: If the member is the local node, or is connected and neither suspected nor
             lost. You can forget a suspected or lost member even if its connection is still open.
         WriteUnanswered: If the node didn't respond in time. The member may have been removed.
+        Unavailable: If the worker can't be reached, or the connection to it is lost during the
+            call. The member may have been removed.
         NoEngine: If the local node isn't running.
         RuntimeError: If you call it from the node's own event loop, such as in an async view.
 

@@ -66,7 +66,17 @@ def _servers(cells: Cells) -> list[str]:
 def _sizes(cells: Cells) -> list[str]:
     rows = [
         [many.FIGURES[name].what, *(cells.text(case, name) for case in many.CASES)]
-        for name in ("write", "row", "killed", "frozen", "start", "idle")
+        for name in (
+            "write",
+            "message",
+            "row",
+            "killed",
+            "frozen",
+            "dead",
+            "start",
+            "idle",
+            "memory",
+        )
     ]
     return [
         f"## {many.TITLE}\n",
@@ -95,18 +105,17 @@ def _serf(cells: Cells) -> list[str]:
         for name in ("write", "message", "killed", "frozen", "dead", "idle", "memory")
     }
     for case in many.COMPARED:
-        header += (f"{system}, {many.CASES[case].title}" for system in ("gossipnode", "Serf"))
+        header.append(f"Serf, {many.CASES[case].title}")
         for name, row in rows.items():
             # Serf needs seconds to detect a crash, and gossipnode milliseconds.
             unit = Unit.SECONDS if name == "killed" else None
-            theirs = same.get(name) or cells.text(case, many.SERF + name, unit)
-            row.extend((cells.text(case, name), theirs))
+            row.append(same.get(name) or cells.text(case, many.SERF + name, unit))
     return [
         "## Comparison with Serf\n",
         (
             "[Serf](https://github.com/hashicorp/serf) is another program that uses gossip to track"
-            " the members of a cluster and to broadcast events. gossipnode's columns come from the"
-            " clusters in the previous section, and Serf is given the same work. Both use their"
+            " the members of a cluster and to broadcast events. Compare each row with the same row"
+            " in the previous section, because Serf is given the same work. Both use their"
             " default settings. Serf stores nothing on disk, whereas gossipnode saves every write."
             " Serf has no key-value store, so it sends a user event wherever gossipnode sends a"
             " [message](clients/messages.md) or a write.\n"

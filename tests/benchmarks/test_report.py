@@ -43,14 +43,12 @@ def test_size_table_shows_median_and_range_of_bursts() -> None:
     assert "| 13 s (9.5 s to 41 s) |" in page(results)
 
 
-def test_each_figure_appears_once_apart_from_comparison_with_serf(monkeypatch) -> None:
+def test_each_figure_appears_once(monkeypatch) -> None:
     monkeypatch.setattr(Figure, "write", lambda _, name, values: f"<{values[name]}>")
     numbers = count(1)
     results = {name: {each: next(numbers) for each in case.figures} for name, case in CASES.items()}
     text = "".join(page(results, path) for path in report.PAGES)
     expected = Counter(number for values in results.values() for number in values.values())
-    shared = "write", "killed", "frozen", "idle"
-    expected.update(results[case][name] for case in many.COMPARED for name in shared)
     assert {number: text.count(f"<{number}>") for number in expected} == expected
 
 
@@ -67,15 +65,12 @@ def test_serf_comparison_uses_results_of_cluster_sizes() -> None:
         "nodes_20": RESULTS["nodes_20"] | {"frozen": 3, "serf_frozen": 4, "dead": 63},
     }
     cells = rows(page(results), "Comparison with Serf")
-    assert cells["Measurement"] == [
-        "gossipnode, 5 nodes",
-        "Serf, 5 nodes",
-        "gossipnode, 20 nodes",
-        "Serf, 20 nodes",
-    ]
-    assert cells["Detecting a frozen node"] == ["1 s", "2 s", "3 s", "4 s"]
-    same = "same as detecting it"
-    assert cells["Declaring a frozen node dead"] == ["61 s", same, "63 s", same]
+    assert cells["Measurement"] == ["Serf, 5 nodes", "Serf, 20 nodes"]
+    assert cells["Detecting a frozen node"] == ["2 s", "4 s"]
+    assert cells["Declaring a frozen node dead"] == ["same as detecting it"] * 2
+    ours = rows(page(results), many.TITLE)
+    assert ours["Detecting a frozen node"][:2] == ["1 s", "3 s"]
+    assert ours["Declaring a frozen node dead"][:2] == ["61 s", "63 s"]
 
 
 @pytest.mark.parametrize("longest", [0.011, 0.52, 0.6, 7.3])

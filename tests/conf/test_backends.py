@@ -25,7 +25,7 @@ from gossip.host.redis.cache import LARGEST
 from tests.host.redis_node.test_redis_client import tls_before
 from tests.support.certificate import certified
 from tests.support.redis_server import Valkey, replicated, valkey
-from tests.support.waiting import eventually, until
+from tests.support.waiting import DEADLINE, eventually, until
 
 # Ignore unclosed sockets. Neither Django's cache nor channels-redis with Sentinels can close all of
 # its connections.
@@ -56,7 +56,6 @@ async def both_work(url: str) -> None:
         assert await caches["node"].aget("key") == {"a": [1]}
         del caches["node"]
         async with open_layer(node) as layer, asyncio.timeout(30):
-            assert layer is get_channel_layer()
             channel = await layer.new_channel()
             await layer.group_add("group", channel)
             received = asyncio.create_task(layer.receive(channel))
@@ -80,6 +79,22 @@ async def test_cache_and_channel_layer_connect_by_unix_socket_and_tcp(server: Va
     await both_work(f"unix://{server.path.parent}/a,b;%20%2541%3F.sock")
     await both_work(server.tcp_url + "/3")
     assert server.call("INFO", "keyspace")["db3"]["keys"] == 1
+
+
+async def test_closing_node_layer_keeps_groups_of_project_consumers(server: Valkey) -> None:
+    with standalone(node := at(server.url)):
+        layer = get_channel_layer()
+        channel = await layer.new_channel()
+        await layer.group_add("room", channel)
+        async with open_layer(node) as ours:
+            await ours.new_channel()
+        try:
+            await until(lambda: b"room" in b"".join(server.call("PUBSUB", "CHANNELS")))
+            await layer.group_send("room", {"type": "hello"})
+            async with asyncio.timeout(DEADLINE):
+                assert await layer.receive(channel) == {"type": "hello"}
+        finally:
+            await layer.flush()
 
 
 @pytest.fixture

@@ -1,8 +1,8 @@
 """Provides the channel layer and the cache that the processes of a node share.
 
 A standalone node defines them in `CHANNEL_LAYERS` and `CACHES`. In a site, those settings belong to
-the site, and may use local memory or a different Redis server. The node then creates its own layer
-and cache, configured as they would be in a standalone node.
+the site, and may use local memory or a different Redis server. The node then creates its own cache,
+configured as it would be in a standalone node. It creates its own layer in both cases.
 """
 
 import asyncio
@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager, suppress
 from typing import Any, Final
 
 from channels import DEFAULT_CHANNEL_LAYER
-from channels.layers import channel_layers, get_channel_layer
+from channels.layers import channel_layers
 from django.conf import settings as django_settings
 from django.core.cache import BaseCache, caches
 from django.utils.module_loading import import_string
@@ -25,18 +25,16 @@ CLOSE_WITHIN: Final = 0.3
 
 @asynccontextmanager
 async def open_layer(settings: NodeSettings) -> AsyncIterator[Any]:
-    """Yield a channel layer in the node's Redis. Close this event loop's connections on exit."""
+    """Yield a new channel layer in the node's Redis, and close its connections on exit.
+
+    This is never the project's own layer, because closing that would remove the project's consumers
+    from their groups.
+    """
     # Imported here, so that nodes without Redis don't need the Redis client library.
     from redis.exceptions import RedisError
 
-    # In a site, create a separate channel layer, because this function flushes the layer on exit.
-    # Flushing the site's layer would remove its consumers from their groups whenever the node
-    # fails.
-    if _has_our_layer(settings) and not settings.embedded:
-        layer = get_channel_layer()
-    else:
-        wanted = channel_layer_of(settings)
-        layer = import_string(wanted["BACKEND"])(**wanted["CONFIG"])
+    wanted = channel_layer_of(settings)
+    layer = import_string(wanted["BACKEND"])(**wanted["CONFIG"])
     try:
         yield layer
     finally:

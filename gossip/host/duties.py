@@ -43,7 +43,7 @@ async def choose(settings: NodeSettings, role: Role, vacancy: "Vacancy | None") 
         return Duty.CLIENT
     if not await vacancy.is_port_served():
         return Duty.CLIENT if vacancy.worker_seen else Duty.SUBSTITUTE
-    if await vacancy.confirm():
+    if await vacancy.confirm(as_worker=True):
         await vacancy.warn_of_other_data()
         raise PortServed(f"it serves port {settings.port}")
     raise ConfigurationError(

@@ -9,6 +9,7 @@ with a cache in memory.
 | `lease_election` | elects the worker, using a lease in Redis |
 | `lease`, `lease_guard` | implement and renew the lease, and stop a worker that has lost it |
 | `addresses`, `announcements` | choose the worker's address, and announce a new worker |
+| `grace` | decides when a missing lease counts as free |
 | `vacancy` | finds out whether a plain `rungossip` may replace a missing worker |
 | `store_check` | checks that the worker uses the same database as this process |
 | `snapshot_cache` | caches a snapshot of the cluster, for use while no worker responds |

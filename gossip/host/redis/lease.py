@@ -2,43 +2,24 @@
 
 The lease expires after one *term*, and the active worker renews it several times per term. The
 lease alone doesn't prevent a former worker from writing: the database's epoch is the fencing token.
-
-A standby polls the lease. When it may acquire a free lease depends on why the lease is free:
-
-- The lease was released, or expired when expected: immediately.
-- The lease disappeared early, for example because Redis lost its data: two terms after noticing.
-- The lease was missing when Redis came back from an outage: two terms after noticing.
-
-In the last two cases, the active worker is probably healthy, and the delay gives it time to
-reacquire its lease.
+`grace` decides when a process that polls the lease may acquire it.
 """
 
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from math import inf
-from typing import Final, NamedTuple, cast
+from typing import NamedTuple, cast
 
 import msgspec
 from redis.asyncio import Redis
 
 from gossip.core.errors import ConfigurationError
-from gossip.host.redis.client import RedisUnavailable, Script, redis_timeout
+from gossip.host.redis.client import RedisUnavailable, RedisUnfit, Script, redis_timeout
+from gossip.host.redis.grace import Grace
 
-GRACE: Final = 2
-"""How many lease terms the active worker has to reacquire a lease that Redis lost."""
-LEFT: Final = 1 / 3
-"""If a lease disappears with more than this fraction of its term left, Redis must have lost it.
-
-While more than this is left, a standby polls in `cautious` mode: it acquires a released lease, but
-not a missing one. A healthy worker renews the lease early enough to keep the standby in that mode.
-This matters if Redis hangs, because a delayed poll could otherwise acquire a lease that expired
-during the hang.
-"""
-RENEWED: Final = 1 / 12
-"""If a lease's expiry time moves by more than this fraction of a term, the lease was renewed.
-
-The holder renews its lease six times per term.
-"""
+_MISSING, _RELEASED = -2, -1
+"""The results of Redis's `PTTL` for a missing key, and for a key without an expiry time."""
 
 # The Lua scripts below receive these Redis keys, numbered as in `KEYS`:
 #
@@ -62,6 +43,8 @@ if holder and holder ~= '' and holder ~= ARGV[1] then
     return {'held', holder, redis.call('PTTL', KEYS[1])}
 end
 if not holder and ARGV[3] == 'cautious' then
+    -- This changes nothing, but fails if Redis rejects writes.
+    redis.call('SET', KEYS[1], '', 'XX')
     return {'vacant'}
 end
 redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2])
@@ -91,6 +74,13 @@ redis.call('SET', KEYS[5], ARGV[6])
 return 1 + redis.call('EXISTS', KEYS[3])
 """
 
+# This script changes nothing, but fails if the lease is missing and Redis rejects writes.
+_PROBE = """
+if redis.call('EXISTS', KEYS[1]) == 0 then
+    redis.call('SET', KEYS[1], '', 'XX')
+end
+"""
+
 _RELEASE = """
 if redis.call('GET', KEYS[1]) == ARGV[1] then
     redis.call('SET', KEYS[1], '')
@@ -110,8 +100,6 @@ class LeaseHolder(msgspec.Struct, frozen=True, omit_defaults=True):
 class LastWorker(NamedTuple):
     """What Redis knows about the worker that held the lease most recently."""
 
-    lease_left: float
-    """Milliseconds until its lease expires, or 0 if the lease is free."""
     epoch: int
     store: bytes | None
     """Its `Lease.store`. Workers of release 0.10 and earlier leave only their epoch."""
@@ -157,14 +145,7 @@ class Lease:
         self._release = Script(redis, _RELEASE)
         self._sent: float | None = None
         self._renewed = False
-        self._free_from = -inf
-        """The time from which this standby may acquire a lease that is missing from Redis."""
-        self._vacant = False
-        """Whether the lease was missing from Redis at the last poll."""
-        self._ends = inf
-        """The time at which the other worker's lease expires, according to the last poll."""
-        self.stood_by = False
-        """Whether this worker has been a standby, that is, has seen another one renew the lease."""
+        self._grace = Grace(term)
         self.follows_web = False
         """Whether the last other holder that this worker has seen was a web process."""
         self.store = b""
@@ -176,6 +157,11 @@ class Lease:
 
         It can be greater than the database's epoch if the database was restored from a backup.
         """
+
+    @property
+    def stood_by(self) -> bool:
+        """Whether this worker has been a standby, that is, has seen another one renew the lease."""
+        return self._grace.holder_lives
 
     @property
     def age(self) -> float:
@@ -205,15 +191,13 @@ class Lease:
     async def try_acquire(self) -> bool:
         """Try to acquire the lease as a standby, and return True on success.
 
-        If Redis has lost the lease, this returns False for `GRACE` lease terms, so that the active
-        worker can reacquire it. `acquire` would take it immediately.
+        If Redis has lost the lease, this returns False for a while, so that the active worker can
+        reacquire it. `acquire` would take it immediately.
         """
         try:
-            return await self._try(cautious=self._clock() < self._free_from)
+            return await self._try(cautious=not self._grace.is_over(self._clock()))
         except RedisUnavailable:
-            # Redis may lose the lease or let it expire during this outage. If the lease is missing
-            # afterwards, give the active worker the full `GRACE` terms to reacquire it.
-            self._free_from, self._vacant = inf, False
+            self._grace.saw_outage()
             raise
 
     async def renew(self, address: bytes, epoch: int) -> bool:
@@ -246,20 +230,13 @@ class Lease:
         )
         self._sent = sent if outcome == b"taken" else None
         if outcome == b"vacant":
-            if not self._vacant:
-                self._free_from, self._vacant = sent + GRACE * self.term, True
+            self._grace.saw_missing(sent)
             return False
-        self._vacant = False
         if outcome == b"taken":
             self.last_epoch = max(self.last_epoch, *found)
             return True
         holder, milliseconds = found
-        before, self._ends = self._ends, sent + milliseconds / 1000
-        # Count this process as a standby only once it has seen the lease's expiry time advance,
-        # which shows that the holder is alive. A killed worker's lease also remains for a while,
-        # but isn't renewed.
-        self.stood_by = self.stood_by or self._ends - before > RENEWED * self.term
-        self._free_from = self._ends - LEFT * self.term
+        self._grace.saw_held(sent, milliseconds / 1000)
         self._check_node(holder)
         return False
 
@@ -270,15 +247,10 @@ class Lease:
         except msgspec.DecodeError:
             node_id = "unknown"
         if node_id != self._node_id:
-            advice = (
-                "That node is run by a `rungossip` without --no-web. If you meant it as a web"
-                " process of this node, stop that process, and give it this GOSSIP_DATA_DIR."
-                if self.follows_web
-                else "If it is a standby worker for that node, give it that node's GOSSIP_DATA_DIR."
-            )
             raise ConfigurationError(
-                f"GOSSIP_REDIS_PREFIX={self._prefix!r} is in use by node {node_id!r}. If this is a"
-                f" separate node, give it another prefix. {advice}"
+                f"GOSSIP_REDIS_PREFIX={self._prefix!r} is in use by node {node_id!r}. For a"
+                " separate node, choose another prefix. If both processes belong to one node, stop"
+                " them, and give both the GOSSIP_DATA_DIR that has your keys."
             )
 
 
@@ -302,11 +274,32 @@ async def worker_address(redis: Redis, prefix: str) -> bytes | None:
 async def last_worker(redis: Redis, prefix: str) -> LastWorker:
     """Return what Redis knows about the node's last worker. Raises `RedisUnavailable`."""
     async with redis_timeout():
-        # A released lease has no expiry time, so its TTL is negative, like that of a missing one.
-        left = await redis.pttl(_key(prefix, "lease"))
         epoch, store = [await redis.get(_key(prefix, name)) for name in ("epoch", "store")]
     number = int(epoch) if epoch and epoch.isdigit() else 0
-    return LastWorker(max(0, left), number, cast("bytes | None", store))
+    return LastWorker(number, cast("bytes | None", store))
+
+
+async def is_free(redis: Redis, prefix: str, grace: Grace, *, first_look: bool) -> bool:
+    """Poll the lease without acquiring it, and return True if no worker can be holding it.
+
+    For `first_look`, see `Grace.is_over`. Raises `RedisUnavailable`.
+    """
+    sent, key = time.monotonic(), _key(prefix, "lease")
+    try:
+        async with redis_timeout():
+            left = await redis.pttl(key)
+        if left == _MISSING:
+            # A web process needs no scripts. If it tries to become the worker, it reports this.
+            with suppress(RedisUnfit):
+                await Script(redis, _PROBE)([key])
+            grace.saw_missing(sent)
+            return grace.is_over(sent, first_look=first_look)
+    except RedisUnavailable:
+        grace.saw_outage()
+        raise
+    if left != _RELEASED:
+        grace.saw_held(sent, left / 1000)
+    return bool(left == _RELEASED)
 
 
 async def is_vacant(redis: Redis, prefix: str) -> bool:

@@ -7,7 +7,6 @@ therefore runs the node only if it is sure to have the node's data.
 
 import asyncio
 from contextlib import closing, suppress
-from math import inf
 from time import monotonic
 from typing import Final
 
@@ -22,6 +21,7 @@ from gossip.host import connect, presence
 from gossip.host.election import POLL_INTERVAL, Election
 from gossip.host.redis import lease
 from gossip.host.redis.client import RedisUnavailable
+from gossip.host.redis.grace import Grace
 from gossip.rpc.server import Store
 from gossip.runtime.tasks import in_thread
 from gossip.stores.identity import resolve
@@ -51,9 +51,8 @@ class Vacancy:
         self._settings = settings
         self._redis = redis
         self._own_redis = own_redis
-        self._last = lease.LastWorker(inf, 0, None)
-        self._free_from = -inf
-        """The time from which a missing lease means that the node has no worker."""
+        self._last = lease.LastWorker(0, None)
+        self._grace = Grace(settings.lease_term / 1000)
         self._outage = Outage("lease")
         self.worker_seen = False
         """Whether a worker has been found, even if it has stopped since then."""
@@ -76,11 +75,14 @@ class Vacancy:
                 return False
             await asyncio.sleep(POLL_INTERVAL)
 
-    async def confirm(self) -> bool:
-        """Wait until it is certain that the node has no worker (True), or has one (False)."""
+    async def confirm(self, *, as_worker: bool = False) -> bool:
+        """Wait until it is certain that the node has no worker (True), or has one (False).
+
+        With `as_worker`, trust a lease that was missing from the start, as `--no-web` does.
+        """
         while not self.worker_seen:
             try:
-                if await self._is_vacant():
+                if await self._is_vacant(first_look=not as_worker):
                     return True
             except RedisUnavailable as error:
                 self._outage.begin(
@@ -116,24 +118,16 @@ class Vacancy:
         presence.announce(self._settings, NO_PORT)
         return True
 
-    async def _is_vacant(self) -> bool:
+    async def _is_vacant(self, *, first_look: bool = True) -> bool:
         self.worker_seen |= presence.is_announced(self._settings, NO_PORT)
         if self.worker_seen:
             return False
-        before = self._last.lease_left
-        try:
-            self._last = await lease.last_worker(self._redis, self._settings.redis_prefix)
-        except RedisUnavailable:
-            self._free_from = inf
-            raise
-        # Redis may have lost the lease during an outage. Give a running worker time to reacquire
-        # it, as a standby does.
-        grace = lease.GRACE * self._settings.lease_term / 1000
-        self._free_from = min(self._free_from, monotonic() + grace)
-        # A killed worker's lease remains until it expires, so only a renewal proves that a worker
-        # is running on another machine.
-        self.worker_seen = self._last.lease_left > before
-        return not self._last.lease_left and monotonic() >= self._free_from
+        prefix = self._settings.redis_prefix
+        free = await lease.is_free(self._redis, prefix, self._grace, first_look=first_look)
+        self.worker_seen = self._grace.holder_lives
+        if free:
+            self._last = await lease.last_worker(self._redis, prefix)
+        return free
 
     def _doubt(self) -> str:
         """Return why our database may not be the node's, or "" if it is. This method blocks."""

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import time
 from math import inf
 
 import pytest
@@ -9,7 +10,8 @@ from redis.asyncio import Redis
 
 from gossip.core.errors import ConfigurationError
 from gossip.host.redis.client import RedisUnavailable
-from gossip.host.redis.lease import Lease, worker_address
+from gossip.host.redis.grace import Grace
+from gossip.host.redis.lease import Lease, is_free, worker_address
 from tests.client.virtual import Clock
 from tests.support.redis_server import Valkey
 
@@ -306,6 +308,40 @@ async def test_standby_immediately_acquires_lease_that_disappears_shortly_before
     await redis.delete(LEASE)
     clock.now += TERM * 3 / 4
     assert await standby.try_acquire()
+
+
+async def test_standby_does_not_count_time_in_which_redis_rejects_writes(
+    redis: Redis, active: Lease, standby: Lease, clock: Clock
+) -> None:
+    await hold(active, standby)
+    await redis.delete(LEASE)
+    await redis.config_set("min-replicas-to-write", 1)
+    try:
+        with pytest.raises(RedisUnavailable):
+            await standby.try_acquire()
+    finally:
+        await redis.config_set("min-replicas-to-write", 0)
+    clock.now += 10 * TERM
+    assert not await standby.try_acquire()
+    clock.now += 2 * TERM
+    assert await standby.try_acquire()
+
+
+async def test_web_process_waits_half_a_term_if_lease_is_missing_at_first(redis: Redis) -> None:
+    grace = Grace(3600)
+    assert not await is_free(redis, "p", grace, first_look=True)
+    assert grace.is_over(time.monotonic() + 1800, first_look=True)
+    assert await is_free(redis, "p", grace, first_look=False)
+    assert await redis.keys() == []
+
+
+async def test_released_lease_is_free_immediately_after_outage(redis: Redis, active: Lease) -> None:
+    grace = Grace(3600)
+    grace.saw_outage()
+    assert not await is_free(redis, "p", grace, first_look=False)
+    await active.acquire()
+    await active.release()
+    assert await is_free(redis, "p", grace, first_look=True)
 
 
 async def test_first_worker_acquires_lease_without_waiting(active: Lease) -> None:

@@ -180,11 +180,15 @@ def test_rungossip_behind_daphne_warns_if_last_worker_had_other_data(node):
     daphne.wait_ready()
 
 
-def test_worker_advises_stopping_web_process_that_runs_another_directory(node, tmp_path):
-    node.rungossip(GOSSIP_DATA_DIR=str(tmp_path / "empty")).wait_ready()
+@pytest.mark.parametrize("behind_daphne", [False, True])
+def test_worker_does_not_recommend_directory_of_empty_node(node, tmp_path, behind_daphne):
+    empty = {"GOSSIP_DATA_DIR": str(tmp_path / "empty")}
+    if behind_daphne:
+        logged(node.daphne(**empty), "listening")
+    node.rungossip(**empty).wait_ready()
     worker = node.rungossip("--no-web")
     assert worker.wait_ended() == 1
-    assert "stop that process" in worker.tail()
+    assert "the GOSSIP_DATA_DIR that has your keys" in worker.tail()
 
 
 def test_rungossip_does_not_run_database_of_another_node(node):
@@ -205,15 +209,24 @@ def test_rungossip_leaves_node_to_worker_that_also_waits_for_redis(node):
     assert not web.epoch
 
 
-def test_rungossip_lets_running_worker_reclaim_lease_that_redis_lost(node, tmp_path):
+@pytest.mark.parametrize("outage", ["down", "rejects writes"])
+def test_rungossip_lets_running_worker_reclaim_lease_that_redis_lost(node, tmp_path, outage):
     # With this term, the worker renews its lease much less often than the web process polls.
     node.settings |= {"NODE_ID": "ours", "GOSSIP_LEASE_TERM": "18000"}
     worker = node.rungossip("--no-web")
     logged(worker, "ready")
-    node.redis.kill()
+    if outage == "down":
+        node.redis.kill()
+    else:
+        with worker.paused():
+            node.redis.flush()
+            node.redis.call("CONFIG", "SET", "min-replicas-to-write", "1")
     web = node.rungossip(GOSSIP_DATA_DIR=str(tmp_path / "empty"))
     logged(web, "lease_failing")
-    node.redis.start()
+    if outage == "down":
+        node.redis.start()
+    else:
+        node.redis.call("CONFIG", "SET", "min-replicas-to-write", "0")
     eventually(lambda: web.epoch or events(web, "store_differs"))
     assert not web.epoch
     assert worker.is_running

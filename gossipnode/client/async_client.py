@@ -12,6 +12,7 @@ import httpx
 from gossipnode.client import batches, endpoints, messages
 from gossipnode.client.address import options
 from gossipnode.client.arguments import as_float, checked_timeout
+from gossipnode.client.async_watch import AsyncWatch
 from gossipnode.client.connections import AsyncConnections
 from gossipnode.client.errors import ClientError
 from gossipnode.client.failover import INHERITED, NodeSelector, PerProcess, Probe
@@ -488,6 +489,9 @@ class AsyncClient:
 
         `on_synced` must be a regular function, not a coroutine function.
 
+        If you cancel a wait for the next change, for example with `asyncio.wait_for()`, the watch
+        ends, and reading it again raises `BadRequest`.
+
         Examples:
             >>> entry = await node.set("theme/color", "red")
             >>> async for change in node.watch("theme/", current=True):
@@ -499,7 +503,8 @@ class AsyncClient:
             theme/color None True
         """
         keys = KeysTarget(prefix, current=current, exact=exact)
-        return self._until_closed(self._read_changes(self._watcher(keys, on_synced=on_synced)))
+        watcher = self._watcher(keys, on_synced=on_synced)
+        return AsyncWatch(self._until_closed(self._read_changes(watcher)))
 
     def watch_members(
         self, *, current: bool = False, on_synced: Callable[[], object] | None = None
@@ -510,6 +515,9 @@ class AsyncClient:
 
         `on_synced` must be a regular function, not a coroutine function.
 
+        If you cancel a wait for the next change, for example with `asyncio.wait_for()`, the watch
+        ends, and reading it again raises `BadRequest`.
+
         Examples:
             >>> async for member in node.watch_members(current=True):
             ...     print(member.status)
@@ -517,7 +525,7 @@ class AsyncClient:
             active
         """
         watcher = self._watcher(MembersTarget(current=current), on_synced=on_synced)
-        return self._until_closed(self._read_changes(watcher))
+        return AsyncWatch(self._until_closed(self._read_changes(watcher)))
 
     async def wait(self, key: str, *, newer_than: int = 0, within: float | None = None) -> Entry:
         """Wait until a key exists, or until it has a newer version, and return it.

@@ -1,0 +1,41 @@
+"""The iterator that `AsyncClient.watch()` and `AsyncClient.watch_members()` return."""
+
+from collections.abc import AsyncGenerator
+from typing import Any, TypeVar
+
+from gossipnode.client.errors import BadRequest
+
+T = TypeVar("T")
+
+
+class AsyncWatch(AsyncGenerator[T, None]):
+    """Wraps an async generator, and raises `BadRequest` if it is read after a cancelled read.
+
+    A cancellation finishes a generator. Without this wrapper, the next read would end the caller's
+    loop as if the client had been closed.
+    """
+
+    def __init__(self, items: AsyncGenerator[T, None]) -> None:
+        self._items, self._was_cancelled = items, False
+
+    async def asend(self, value: None) -> T:
+        # Import asyncio here, so that programs that use only `Client` start faster.
+        import asyncio
+
+        if self._was_cancelled:
+            raise BadRequest(
+                "The watch has ended, because a wait for its next change timed out or was"
+                " cancelled. Start a new watch, and read it in a task of its own without a timeout."
+            )
+        try:
+            return await self._items.asend(value)
+        except asyncio.CancelledError:
+            self._was_cancelled = True
+            raise
+
+    async def athrow(self, *thrown: Any) -> T:
+        return await self._items.athrow(*thrown)
+
+    async def aclose(self) -> None:
+        self._was_cancelled = False
+        await self._items.aclose()

@@ -1,0 +1,35 @@
+"""An async watch raises an error when it is read after a cancelled wait."""
+
+import asyncio
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+
+import pytest
+
+from gossipnode.client import AsyncClient, BadRequest
+from tests.support.shared_node import url
+
+
+@pytest.mark.parametrize("method", ["watch", "watch_members"])
+async def test_read_after_timeout_raises_until_watch_is_closed(node, method):
+    async with AsyncClient(url(node)) as client:
+        async with aclosing(getattr(client, method)()) as watch:
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(anext(watch), 0.1)
+            for _ in range(2):
+                with pytest.raises(BadRequest, match="cancelled"):
+                    await anext(watch)
+        assert [change async for change in watch] == []
+
+
+async def test_watch_supports_async_generator_methods(node):
+    async with AsyncClient(url(node)) as client:
+        await client.set("generator/key", 1)
+        watch = client.watch("generator/", current=True)
+        assert isinstance(watch, AsyncGenerator)
+        assert aiter(watch) is watch
+        assert (await asyncio.create_task(watch.asend(None))).data == 1
+        with pytest.raises(LookupError):
+            await watch.athrow(LookupError())
+        assert await anext(watch, "ended") == "ended"
+        await watch.aclose()

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias
 import typer
 
 from gossip.utils.escaping import in_line
+from gossip.utils.prefixes import warn_of_star
 from gossipnode.cli.connection import node, read_entry
 from gossipnode.cli.exit_codes import ExitCode, Failure
 from gossipnode.cli.options import (
@@ -18,6 +19,7 @@ from gossipnode.cli.options import (
     Url,
     Value,
     parsed_copies,
+    prefix_argument,
 )
 from gossipnode.cli.output import (
     as_json,
@@ -161,6 +163,8 @@ def delete(
         # keys in the wrong cluster.
         raise Failure(EMPTY_URL, ExitCode.USAGE)
     nodes = parsed_copies(copies)
+    if prefix:
+        warn_of_star(key, print_stderr)
     with node(url, token) as client:
         if dry_run:
             _list_deletes(client, key)
@@ -212,10 +216,7 @@ def _keys(count: int) -> str:
 
 def list_entries(
     prefix: Annotated[
-        str,
-        typer.Argument(
-            metavar="PREFIX", help="List only keys that start with PREFIX. The default is all keys."
-        ),
+        str, prefix_argument("List only keys that start with PREFIX. The default is all keys.")
     ] = "",
     url: Url = None,
     token: Token = None,

@@ -10,7 +10,7 @@ import typer
 from gossipnode.cli.connection import node
 from gossipnode.cli.exec_handler import Program, Report, deliver, follow
 from gossipnode.cli.exit_codes import ExitCode, Failure
-from gossipnode.cli.options import Json, Parse, Token, Url, Value
+from gossipnode.cli.options import Json, Parse, Token, Url, Value, prefix_argument
 from gossipnode.cli.output import (
     as_json,
     as_text,
@@ -102,10 +102,7 @@ def ask(
 def listen(
     prefix: Annotated[
         str,
-        typer.Argument(
-            metavar="PREFIX",
-            help="Receive only topics that start with PREFIX. The default is all topics.",
-        ),
+        prefix_argument("Receive only topics that start with PREFIX. The default is all topics."),
     ] = "",
     url: Url = None,
     token: Token = None,

@@ -4,13 +4,14 @@ import os
 import re
 import shlex
 from itertools import islice
-from typing import TYPE_CHECKING, Annotated, Final, TypeAlias
+from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias
 
 import typer
 
 from gossip import __version__
+from gossip.utils.prefixes import warn_of_star
 from gossipnode.cli.exit_codes import ExitCode, Failure
-from gossipnode.cli.output import print_line
+from gossipnode.cli.output import print_line, print_stderr
 
 if TYPE_CHECKING:
     from gossipnode.client import Copies
@@ -74,6 +75,18 @@ def complete_key(ctx: typer.Context, incomplete: str) -> list[str]:
 
 
 Key: TypeAlias = Annotated[str, typer.Argument(metavar="KEY", autocompletion=complete_key)]
+
+
+def prefix_argument(description: str) -> Any:
+    """Return the definition of a PREFIX argument, which prints a hint if it contains `*`."""
+    return typer.Argument(metavar="PREFIX", help=description, callback=_check_prefix)
+
+
+def _check_prefix(ctx: typer.Context, prefix: str) -> str:
+    # `--exact` makes the argument a key. Typer processes the given options before the arguments.
+    if not (ctx.resilient_parsing or ctx.params.get("exact")):
+        warn_of_star(prefix, print_stderr)
+    return prefix
 
 
 def parsed_copies(given: str | None) -> "Copies | None":

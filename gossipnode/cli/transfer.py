@@ -24,6 +24,7 @@ from gossip.management.transfer.files import (
 )
 from gossip.management.transfer.options import STDIO, Options
 from gossip.management.transfer.plan import ImportPlan, Progress
+from gossip.utils.prefixes import warn_of_star
 from gossipnode.cli.connection import node
 from gossipnode.cli.exit_codes import ExitCode, Failure
 from gossipnode.cli.options import parsed_copies
@@ -55,6 +56,7 @@ _UNCHECKED: Final = "this import may delete keys or skip edited values without n
 
 def transfer(name: str, given: Namespace) -> None:
     """Run `import` or `export` with these arguments."""
+    warn_of_star(given.prefix, print_stderr)
     try:
         with exit_at_sigterm(), node(given.url, given.token) as client:
             if name == "export":

@@ -15,7 +15,7 @@ from gossipnode.cli.connection import node
 from gossipnode.cli.data import described, print_entry
 from gossipnode.cli.exec_handler import Program, Report, deliver, follow
 from gossipnode.cli.exit_codes import ExitCode, Failure
-from gossipnode.cli.options import Json, Key, Token, Url
+from gossipnode.cli.options import Json, Key, Token, Url, prefix_argument
 from gossipnode.cli.output import as_json, as_text, print_stderr, tab_line, tag_list, waiting
 
 if TYPE_CHECKING:
@@ -151,11 +151,7 @@ class Debouncer(Generic[T]):
 
 def watch(
     prefix: Annotated[
-        str,
-        typer.Argument(
-            metavar="PREFIX",
-            help="Watch only keys that start with PREFIX. The default is all keys.",
-        ),
+        str, prefix_argument("Watch only keys that start with PREFIX. The default is all keys.")
     ] = "",
     url: Url = None,
     token: Token = None,

@@ -68,6 +68,7 @@ OF_THE_NODE: dict[str, set[str]] = {
     "client": {"gossip.__version__", "gossip.utils.loopback", "gossip.utils.secrecy", "httpx"},
     "cli": {
         *("gossip.__version__", "gossip.utils.escaping", "gossip.management.running"),
+        "gossip.utils.prefixes",
         # Only `health` loads this, and only on a terminal.
         "gossip.utils.explanations",
         # Only the commands that don't work on Windows load this.

@@ -21,6 +21,7 @@ from gossip.management.transfer.options import (
 )
 from gossip.stores.files import write_advice
 from gossip.utils.escaping import for_stream
+from gossip.utils.prefixes import warn_of_star
 
 BACKUP = (
     "Back up the data directory of the node on this machine. The node can keep running. The"
@@ -90,6 +91,7 @@ class Command(BaseCommand):
 
     def handle(self, *_args: Any, verb: str, file: str = STDIO, **options: Any) -> None:
         """Run the subcommand. A `GossipError` or `OSError` is raised as a `CommandError`."""
+        warn_of_star(options.get("prefix"), self._print_stderr)
         try:
             match verb:
                 case "backup":

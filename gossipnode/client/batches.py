@@ -299,7 +299,7 @@ def _write_text(write: Write) -> bytes:
         version = json_number("if_version", required_version(write.only_if, write.if_version))
         options = {"ttl": json_number("ttl", write.ttl), "ifVersion": version}
         return json_text(
-            payload | {name: each for name, each in options.items() if each is not None}
+            payload | {name: each for name, each in options.items() if each is not None}, write.key
         )
     except BadRequest as error:
         raise BadRequest(f"{write.key!r}: {error}", key=write.key) from error

@@ -1,6 +1,7 @@
 """The requests for keys, members, tags and health, and parsers of their responses. No I/O."""
 
 import json
+import logging
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -30,6 +31,8 @@ FIRST: Final = 0
 """The index of the node at the first URL."""
 
 T = TypeVar("T")
+
+_log = logging.getLogger("gossipnode.client")
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,7 +160,7 @@ def set_value(
     }
     given = {name: each for name, each in wanted.items() if each is not None or name == "value"}
     # Use POST rather than PUT, because a proxy may resend a slow PUT to another process.
-    body = json_text(given | copies_option(copies))
+    body = json_text(given | copies_option(copies), key)
     only = None if if_version is None else FIRST
     return Call(read, "POST", "gossip/data", body=body, only=only, copies=copies)
 
@@ -384,10 +387,11 @@ def _segment(name: str) -> str:
     return quoted if name.strip(".") else quoted.replace(".", "%2E")
 
 
-def json_text(body: object) -> bytes:
-    """Return compact JSON. Raises `BadRequest`."""
+def json_text(body: object, key: str | None = None) -> bytes:
+    """Return compact JSON. Raises `BadRequest`. `key` identifies the write in a warning."""
     try:
         text = json.dumps(body, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+        _warn_of_converted_keys(body, key)
         return text.encode()
     except UnicodeEncodeError as error:
         raise BadRequest(
@@ -398,3 +402,24 @@ def json_text(body: object) -> bytes:
             f"The value can't be converted to JSON: {as_sentence(error)} Use only dictionaries,"
             " lists, strings, finite numbers, booleans and None."
         ) from error
+
+
+def _warn_of_converted_keys(body: object, key: str | None) -> None:
+    """Log the first dictionary key that `json.dumps` converted to a string, if there is one.
+
+    Call this after `json.dumps`, which rejects the circular references that would loop here.
+    """
+    pending = [body]
+    for item in pending:
+        if isinstance(item, (list, tuple)):
+            pending.extend(item)
+        elif isinstance(item, dict):
+            if converted := [name for name in item if not isinstance(name, str)]:
+                _log.warning(
+                    "%sThe dictionary key %r was converted to a string, because keys in JSON must"
+                    " be strings. Convert the keys with str().",
+                    "" if key is None else f"{key!r}: ",
+                    converted[0],
+                )
+                return
+            pending.extend(item.values())

@@ -202,8 +202,8 @@ class Client:
         Args:
             key: The key to write, between 1 and 512 bytes in UTF-8.
             value: Any combination of `dict`, `list`, `str`, `int`, `float`, `bool` and `None`, up
-                to 128 KiB as JSON. The node rounds integers above 2**53, and the client logs a
-                warning when that happens.
+                to 128 KiB as JSON. Integers above 2**53 are rounded, and dictionary keys such as
+                `42` become strings. The client logs a warning in both cases.
             ttl: Expire the key after this many seconds. By default the key never expires, even if
                 its previous value had a `ttl`.
             if_absent: Write only if the key doesn't exist.

@@ -133,6 +133,22 @@ def test_set_rejects_if_absent_combined_with_if_version(
     assert client.get("two/conditions") is None
 
 
+def test_client_warns_once_per_value_about_non_string_dictionary_keys(
+    connect: Connect, node: NodeProcess, caplog: pytest.LogCaptureFixture
+) -> None:
+    client = connect(url(node))
+    client.set("tiers/no", {"42": [42, {"a": None}]})
+    client.set("tiers/set", {42: "gold", 43: "silver"})
+    client.batch([Write("tiers/no", 1), Write("tiers/batch", {"a": [({None: 1},)]})])
+    client.send("t", {1.5: 1})
+    assert [line.partition(" was converted")[0] for line in caplog.messages] == [
+        "'tiers/set': The dictionary key 42",
+        "'tiers/batch': The dictionary key None",
+        "The dictionary key 1.5",
+    ]
+    assert [entry.data for entry in client.entries("tiers/set")] == [{"42": "gold", "43": "silver"}]
+
+
 def test_client_logs_warnings_from_node_responses(
     connect: Connect, node: NodeProcess, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -33,6 +33,7 @@ SAMPLES: dict[str, list[object]] = {
     "`bytes`": [b"\xff"],
     "`tuple`": [(1, 2)],
     "`set`": [{1, 2}],
+    "Dictionary with keys that aren't strings": [{42: "gold"}],
     "Integer beyond ±(2^53 − 1)": [2**53 + 1, -(2**53) - 1, 2**70 + 1],
     "Whole float, such as `2.0`": [2.0],
     "Infinity, NaN": [inf, nan],
@@ -65,6 +66,9 @@ def outcome(write: Callable[[object], object], read: Callable[[], object], value
     if any(warning.category is RuntimeWarning for warning in caught):
         assert result == pytest.approx(value)
         return "**Rounded**, with a `RuntimeWarning`"
+    if isinstance(value, dict):
+        assert result == {str(name): each for name, each in value.items()}
+        return "**Keys become strings**"
     assert result == (list(value) if isinstance(value, tuple) else value)
     return CONVERTED[type(result)]
 

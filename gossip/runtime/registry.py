@@ -8,6 +8,7 @@ projects is in `gossip.lookup`.
 
 import asyncio
 import os
+import traceback
 from typing import Protocol
 
 from gossip.runtime.interfaces import Hub, NodeInterface, NodeReader
@@ -53,10 +54,17 @@ class Fallback:
 
     def why_no_node(self) -> str:
         """Return the error message for a call that found no node."""
+        callers = {frame.f_globals.get("__name__") for frame, _ in traceback.walk_stack(None)}
+        if (module := os.environ.get("DJANGO_SETTINGS_MODULE", "")) in callers:
+            return (
+                f"Keys can't be read or written while Django loads the settings ({module}). Move"
+                " the call to the code that uses the value, such as a view."
+            )
         return (
             'There is no node to call, because Django has not loaded the app "gossip". Add it to'
-            " INSTALLED_APPS. In a script, also set DJANGO_SETTINGS_MODULE and call"
-            " django.setup() first. Without Django, use gossipnode.client instead."
+            " INSTALLED_APPS, and don't make the call while Django is importing the apps. In a"
+            " script, also set DJANGO_SETTINGS_MODULE and call django.setup() first. Without"
+            " Django, use gossipnode.client instead."
         )
 
     def no_node_advice(self) -> str | None:

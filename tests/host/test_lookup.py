@@ -323,3 +323,10 @@ def test_sync_reads_work_in_async_views_during_blue_green_deployment(project: Pr
             eventually(lambda: green.client.get("/7").status == 200)
             assert (green.client.get("/").json, holder(project)) == (7, new.child.pid)
             assert "node_failed" not in new.text
+
+
+def test_read_in_settings_module_explains_that_settings_are_loading(project: Project) -> None:
+    project.add({"settings.py": "from gossip import services\nservices.get_value('k')"})
+    last = failed_write(project)[-1]
+    assert "can't be read or written while Django loads the settings" in last
+    assert "INSTALLED_APPS" not in last

@@ -30,13 +30,13 @@ class CounterRow(NamedTuple):
 
 
 def quota(now: Overview) -> dict[str, Any]:
-    # Compute the free space from `quota_used`. Subtracting `state_bytes` from the quota would be
-    # wrong, because `state_bytes` includes tombstones, which have a separate allowance.
-    room = round(now.max_state_bytes * max(0.0, 1 - now.quota_used))
+    # Compute the sizes from `quota_used`, so that they agree with the percentage. `state_bytes`
+    # includes tombstones, which have a separate allowance.
+    used = round(now.max_state_bytes * now.quota_used)
     return {
-        "size": size(now.state_bytes),
+        "size": size(used),
         "limit": size(now.max_state_bytes),
-        "room": size(room),
+        "room": size(max(0, now.max_state_bytes - used)),
         "percent": int(100 * now.quota_used),
     }
 

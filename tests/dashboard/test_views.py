@@ -305,10 +305,11 @@ async def test_views_show_empty_state_messages_without_members_or_data(
     assert "No key has this prefix." in await page(client, "?prefix=x")
 
 
-async def test_overview_shows_data_size_and_quota(
-    client: httpx.AsyncClient, fake: FakeNode
+@pytest.mark.parametrize("tombstones", [0, 300 * 2**20])
+async def test_overview_shows_quota_sizes_that_agree_with_percentage(
+    client: httpx.AsyncClient, fake: FakeNode, tombstones: int
 ) -> None:
-    fake.set_overview(state_bytes=768 * 2**20, max_state_bytes=2**31, quota_used=0.375)
+    fake.set_overview(state_bytes=768 * 2**20 + tombstones, max_state_bytes=2**31, quota_used=0.375)
     assert "1.2 GiB free 768.0 MiB of 2.0 GiB (37&nbsp;%)" in plain(await page(client))
 
 

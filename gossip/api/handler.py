@@ -25,6 +25,7 @@ from django.http.response import HttpResponseBase
 from django.urls import Resolver404, ResolverMatch, resolve, set_script_prefix, set_urlconf
 from django.utils.module_loading import import_string
 
+from gossip.api import throttling
 from gossip.api.batches import MAX_BATCH
 from gossip.api.exceptions import RETRY_AFTER
 from gossip.api.middleware import Cors, GetResponse, HostCheck, LocalCheck, add_cors_headers
@@ -53,8 +54,8 @@ _UPLOAD: Final = "gossip.upload"
 RECEIVE: Final = "gossip.receive"
 """The `request.META` key of ASGI's `receive` callable, which lets a view detect a disconnect.
 
-`ApiHandler` doesn't cancel a view when the client disconnects. A long-polling view must therefore
-await `receive()`, and stop when that call returns.
+When a client disconnects, `ApiHandler` cancels the view only if the request has a large body. A
+long-polling view must therefore await `receive()`, and stop when that call returns.
 """
 
 
@@ -94,9 +95,12 @@ class ApiHandler(ASGIHandler):
             if upload.aborted:
                 return
             sending = self.send_response(response, upload.sender(response, send))
-            # If the client disconnects, stop a streaming response, because nobody is reading it.
-            # Other requests, such as writes, run to completion.
-            await (_send_while_connected(sending, receive) if response.streaming else sending)
+            if response.streaming:
+                # Stop if the client disconnects, because nobody is reading. Start the task here, so
+                # that the stream is opened and closed even if the client has already gone.
+                await upload.while_connected(asyncio.create_task(sending))
+            else:
+                await sending
 
     async def _respond(self, scope: Scope, upload: Upload, receive: Receive) -> HttpResponseBase:
         request = parse_request(ApiRequest, scope, upload.body)
@@ -138,8 +142,12 @@ class ApiHandler(ASGIHandler):
         arguments = match.kwargs
         if match is self._key_route:
             arguments = {"key": request.path_info.removeprefix(_KEYS)}
-        response: HttpResponseBase = await match.func(request, **arguments)
-        return response
+        view: Awaitable[HttpResponseBase] = match.func(request, **arguments)
+        if not (has_body and upload.size > throttling.SMALL):
+            return await view
+        # A large request may wait in a queue, where later requests overtake it. Cancel it if its
+        # client gives up, as Django's handler does, or it could undo that client's next write.
+        return await upload.while_connected(view) or disconnected()
 
     def serves(self, path: str) -> bool:
         """Return True if the path resolves to one of the node's views that no decorator wraps."""
@@ -203,6 +211,11 @@ def _without_thread(name: str, respond: Any) -> GetResponse:
     return call
 
 
+def disconnected() -> HttpResponseBase:
+    """Return the response that middleware sees for a request dropped after its client has gone."""
+    return failure(400, "The client disconnected")
+
+
 def stopping(scope: Scope) -> HttpResponseBase:
     """Return a "retry later" response for a request that was cancelled by shutdown.
 
@@ -238,16 +251,3 @@ def max_body(scope: Scope) -> int:
         return MAX_BODY
     is_batch = path_info(scope).strip("/") in {"gossip/batch", "gossip/messages"}
     return MAX_BATCH if is_batch else MAX_BODY
-
-
-async def _send_while_connected(sending: Awaitable[None], receive: Receive) -> None:
-    sent = asyncio.ensure_future(sending)
-    disconnect = asyncio.ensure_future(receive())
-    try:
-        await asyncio.wait((sent, disconnect), return_when=asyncio.FIRST_COMPLETED)
-        if sent.done():
-            sent.result()
-    finally:
-        sent.cancel()
-        disconnect.cancel()
-        await asyncio.gather(sent, disconnect, return_exceptions=True)

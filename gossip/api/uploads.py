@@ -1,10 +1,11 @@
 """Receives request bodies, limiting both the size of each body and their total size."""
 
 import asyncio
+from collections.abc import Awaitable
 from contextlib import suppress
 from dataclasses import dataclass
 from io import BytesIO
-from typing import Final, Self
+from typing import Final, Self, TypeVar
 
 from django.conf import settings
 from django.http import HttpResponse
@@ -32,6 +33,8 @@ LINGER_BYTES: Final = 16 * 1_048_576
 This lets a client that sends a few megabytes by mistake finish its upload and see the error.
 """
 
+T = TypeVar("T")
+
 
 @dataclass
 class UploadBudget:
@@ -53,7 +56,9 @@ class Upload:
         self._receive = receive
         self._max_bytes = max_bytes
         self._budget = budget
-        self._size = self._reserved = 0
+        self._reserved = 0
+        self.size = 0
+        """The number of bytes of the body that have arrived."""
         headers = dict(scope["headers"])
         length = headers.get(b"content-length", b"")
         self._announced = float(length) if length.isdigit() else 0
@@ -73,7 +78,7 @@ class Upload:
 
     def too_large(self) -> HttpResponse | None:
         """Return a 413 response if the declared or received body size exceeds the limit."""
-        if max(self._announced, self._size) <= self._max_bytes:
+        if max(self._announced, self.size) <= self._max_bytes:
             return None
         message = f"The body is larger than {self._max_bytes} bytes"
         if self._max_bytes == settings.DATA_UPLOAD_MAX_MEMORY_SIZE:
@@ -100,6 +105,28 @@ class Upload:
         message = await self._receive()
         refused = self._count(message) or self._reserve()
         return message if refused is None or self.aborted else self.refuse(refused)
+
+    async def while_connected(self, work: Awaitable[T]) -> T | None:
+        """Return the result of `work`, or cancel it and return None if the client disconnects.
+
+        Call this method only after the whole body has arrived.
+        """
+
+        async def watch() -> None:
+            await self._receive()
+            self.aborted = True
+            working.cancel()
+
+        # Start watching first, so that the work doesn't begin if the client has already gone.
+        watching = asyncio.create_task(watch())
+        working = asyncio.ensure_future(work)
+        try:
+            await asyncio.wait((working, watching), return_when=asyncio.FIRST_COMPLETED)
+            return None if self.aborted else working.result()
+        finally:
+            working.cancel()
+            watching.cancel()
+            await asyncio.gather(working, watching, return_exceptions=True)
 
     def refuse(self, response: HttpResponseBase) -> Message:
         """Store an error response, and return a disconnect message to make the application stop."""
@@ -146,11 +173,11 @@ class Upload:
         if message["type"] == "http.disconnect":
             self.aborted = True
             return failure(400, "The body is incomplete")
-        self._size += len(message.get("body", b""))
+        self.size += len(message.get("body", b""))
         return self.too_large()
 
     def _reserve(self) -> HttpResponse | None:
-        more = max(0, self._size - SMALL) - self._reserved
+        more = max(0, self.size - SMALL) - self._reserved
         if more > self._budget.left:
             why = "Too many large requests are under way: nothing was written or sent"
             return failure(503, why, headers=RETRY_AFTER, reason="overloaded")
@@ -159,8 +186,8 @@ class Upload:
         return None
 
     async def _drop_rest(self) -> None:
-        end = self._size + LINGER_BYTES
-        while self._unread and self._size < end:
+        end = self.size + LINGER_BYTES
+        while self._unread and self.size < end:
             self._on_message(await self._receive(), keep=False)
 
     def _release(self) -> None:

@@ -5,12 +5,14 @@ limit the number of concurrent requests.
 """
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from math import inf
 from typing import Any
 
 from django.conf import settings
 from django.core.handlers.asgi import ASGIHandler
 from django.http import HttpResponse
+from django.http.response import HttpResponseBase
 
 from gossip.admin.guards import cross_origin_refusal, isolate
 from gossip.api import handler
@@ -114,7 +116,12 @@ class _QueuedHandler(ProjectHandler):
             turn.end()
             await send(message)
 
-        scope = {**scope, AROUND_VIEW: turn.around_view}
+        async def around_view(view: Callable[[], Awaitable[HttpResponseBase]]) -> HttpResponseBase:
+            # Django cancels a request when its client disconnects, but a synchronous middleware
+            # that is already running still calls the view.
+            return handler.disconnected() if upload.aborted else await turn.around_view(view)
+
+        scope = {**scope, AROUND_VIEW: around_view}
         try:
             # This returns only when the view's thread has finished, so a client can't free its slot
             # in the queue by disconnecting.

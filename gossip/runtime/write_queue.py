@@ -112,6 +112,8 @@ class WriteQueue:
         self._large_value_slots = asyncio.Semaphore(LARGE_VALUES_AT_ONCE)
         self._queued = Counter[str]()
         """The keys of the writes that hold one of those slots or wait for one."""
+        self._locked = Counter[str]()
+        """The keys of the writes that hold the lock or wait for it."""
         self._commits: dict[RequestId, asyncio.Future[None]] = {}
         """A future to await the commit of each request that holds the lock or one of the slots."""
         self._large_bytes = 0
@@ -139,8 +141,8 @@ class WriteQueue:
             small = len(writes[0].value or b"") <= SMALL_VALUE
         else:
             small = len(writes) <= SMALL_KEYS and batch_size(writes) <= _LIMITS.value
-        # A small write queues behind an earlier single write of its key, to keep their order.
-        if small and not (self._queued and any(each.key in self._queued for each in writes)):
+        # A write queues behind the earlier writes of its keys, to keep their order.
+        if small and not (_overlap(self._queued, writes) or _overlap(self._locked, writes)):
             reply = await self._replies[self._submit_batch(writes, wanted)]
         else:
             reply = await self._write_large(writes, wanted, alone=not small and len(writes) > 1)
@@ -206,10 +208,15 @@ class WriteQueue:
         weight = _weight(writes)
         self._large_bytes += weight
         try:
-            async with self._large_lock if alone else self._slot(writes):
+            if not alone and _overlap(self._locked, writes):
+                # Let the earlier batches of these keys go first.
+                async with _turn(self._large_lock, self._locked, writes):
+                    pass
+            gate = self._large_lock if alone else self._large_value_slots
+            async with _turn(gate, self._locked if alone else self._queued, writes):
                 if alone:
                     await self._let_links_drain(PAUSE * weight / _LIMITS.batch_bytes)
-                    if any(each.key in self._queued for each in writes):
+                    if _overlap(self._queued, writes):
                         # Let the earlier single writes of these keys go first.
                         async with self._large_value_slots:
                             pass
@@ -217,18 +224,6 @@ class WriteQueue:
             return await reply
         finally:
             self._large_bytes -= weight
-
-    @asynccontextmanager
-    async def _slot(self, writes: Sequence[KeyWrite | Entry]) -> AsyncIterator[None]:
-        self._queued.update(each.key for each in writes)
-        try:
-            async with self._large_value_slots:
-                yield
-        finally:
-            for each in writes:
-                self._queued[each.key] -= 1
-                if not self._queued[each.key]:
-                    del self._queued[each.key]
 
     async def _commit(self, request: RequestId) -> _PendingReply:
         """Wait until the batch is committed or has a reply, and return the future for its reply."""
@@ -267,6 +262,26 @@ class WriteQueue:
         deadline = loop.time() + within
         while self._open and self._congested() and loop.time() < deadline:  # noqa: ASYNC110  # there is no event to wait for
             await asyncio.sleep(_POLL)
+
+
+@asynccontextmanager
+async def _turn(
+    gate: asyncio.Lock | asyncio.Semaphore, keys: Counter[str], writes: Sequence[KeyWrite | Entry]
+) -> AsyncIterator[None]:
+    """Acquire `gate`, and count the writes in `keys` while they wait for it or hold it."""
+    keys.update(each.key for each in writes)
+    try:
+        async with gate:
+            yield
+    finally:
+        for each in writes:
+            keys[each.key] -= 1
+            if not keys[each.key]:
+                keys.pop(each.key)
+
+
+def _overlap(keys: Counter[str], writes: Sequence[KeyWrite | Entry]) -> bool:
+    return bool(keys) and any(each.key in keys for each in writes)
 
 
 def _weight(writes: Sequence[KeyWrite | Entry]) -> int:

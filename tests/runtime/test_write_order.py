@@ -1,4 +1,4 @@
-"""Batches overtake large writes that wait for their turn, but not those of the same key."""
+"""Writes overtake large writes that wait for their turn, but not those of the same key."""
 
 import asyncio
 
@@ -25,5 +25,24 @@ async def test_write_replaces_earlier_large_write_that_is_still_queued(keys):
             node.batch([KeyWrite(key, b"1") for key in keys]),
         )
         assert (await node.get("last")).value == b"1"
+    finally:
+        await engine.finish()
+
+
+@pytest.mark.parametrize("size", [1, SMALL_VALUE + 1])
+async def test_single_write_replaces_earlier_batch_that_is_still_queued(size):
+    engine = Engine(memory_components(EmptyPast()))
+    await engine.prepare()
+    await engine.begin()
+    node, value = engine.interface, b'"%b"' % (b"x" * size)
+    batches = [[KeyWrite(f"{name}{at}", b"0") for at in range(SMALL_KEYS + 1)] for name in "abcd"]
+    try:
+        await asyncio.gather(
+            *map(node.batch, batches),
+            node.write("d0", value),
+            node.write("d1", value),
+            node.batch(batches[-1][1:] + batches[0][:1]),
+        )
+        assert [(await node.get(key)).value for key in ("d0", "d1")] == [value, b"0"]
     finally:
         await engine.finish()

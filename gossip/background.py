@@ -3,11 +3,12 @@
 import asyncio
 import inspect
 from collections.abc import Callable, Coroutine
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from time import monotonic
 from typing import Any, Final, TypeAlias, TypeVar
 
-from asgiref.sync import ThreadSensitiveContext
+from asgiref.sync import ThreadSensitiveContext, sync_to_async
+from django.db import connections
 
 from gossip.core.errors import GossipError
 from gossip.runtime.tasks import Tasks
@@ -115,6 +116,16 @@ def _is_cancelled() -> bool:
     return task is not None and task.cancelling() > 0
 
 
+def _close_broken_connections() -> None:
+    """Close the jobs' broken database connections, as Django does after a request.
+
+    `close_old_connections` would also close healthy ones, which other jobs may be reading from.
+    """
+    for connection in connections.all(initialized_only=True):
+        if connection.connection is not None and not connection.is_usable():
+            connection.close()
+
+
 async def keep_running(job: Job) -> None:
     """Run a job until it returns; log each failure, and start it again after a pause."""
     name = getattr(job, "__qualname__", repr(job))
@@ -140,5 +151,8 @@ async def keep_running(job: Job) -> None:
             return
         if monotonic() - began > LONGEST_PAUSE:
             pause = FIRST_PAUSE
+        # Restart the job even if this fails, or if another job is blocking the shared thread.
+        with suppress(Exception):
+            await asyncio.wait_for(sync_to_async(_close_broken_connections)(), pause)
         await asyncio.sleep(pause)
         pause = min(2 * pause, LONGEST_PAUSE)

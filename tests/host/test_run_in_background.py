@@ -1,13 +1,17 @@
 """`run_in_background`, which runs a project's jobs for as long as its node is running."""
 
 import asyncio
+import threading
 
 import pytest
+from asgiref.sync import ThreadSensitiveContext, sync_to_async
+from django.db import connections
 from structlog.testing import capture_logs
 
 from gossip import background
 from gossip.background import WithJobs, run_in_background
 from gossip.services import Unavailable
+from tests.stores.databases import database_on
 from tests.support.waiting import DEADLINE, until
 
 
@@ -93,6 +97,56 @@ async def test_job_is_restarted_after_awaiting_cancelled_task() -> None:
     async with asyncio.timeout(DEADLINE):
         await done.wait()
     await living.finish()
+
+
+@pytest.mark.full
+def test_restarted_job_replaces_only_broken_connection(
+    postgres_server, postgres_url, django_db_blocker, monkeypatch
+) -> None:
+    monkeypatch.setattr(background, "FIRST_PAUSE", 0.1)
+    backends = []
+
+    @sync_to_async
+    def note_backend() -> None:
+        with connections[alias].cursor() as cursor:
+            cursor.execute("SELECT pg_backend_pid()")
+            backends.append(cursor.fetchone()[0])
+
+    async def job() -> None:
+        await note_backend()
+        if len(backends) == 1:
+            raise ValueError("unrelated to the database")
+        if len(backends) == 2:
+            postgres_server.execute(f"SELECT pg_terminate_backend({backends[-1]}, 30000)")
+            await note_backend()
+
+    async def run() -> None:
+        async with ThreadSensitiveContext():
+            try:
+                await asyncio.wait_for(background.keep_running(job), DEADLINE)
+            finally:
+                await sync_to_async(connections.close_all)()
+
+    with django_db_blocker.unblock(), database_on(postgres_url) as alias, capture_logs():
+        asyncio.run(run())
+    assert backends[0] == backends[1] != backends[2]
+
+
+async def test_failed_job_is_restarted_while_shared_thread_is_blocked() -> None:
+    release, blocking = threading.Event(), []
+
+    async def job() -> None:
+        if not blocking:
+            blocking.append(asyncio.create_task(sync_to_async(release.wait)()))
+            await asyncio.sleep(0)
+            raise ValueError("a defect")
+
+    try:
+        await asyncio.wait_for(background.keep_running(job), DEADLINE)
+        assert not blocking[0].done()
+    finally:
+        release.set()
+        await blocking[0]
 
 
 async def test_job_that_returns_is_not_restarted() -> None:

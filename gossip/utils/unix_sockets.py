@@ -4,10 +4,12 @@ The limit applies only to the path that is passed to `bind()` or `connect()`. A 
 directory can therefore be reached through a shorter path, which only has to exist during that call.
 """
 
+import errno
+import fcntl
 import os
 import socket
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
@@ -76,6 +78,27 @@ def private_socket(path: Path) -> socket.socket:
         sock.close()
         raise
     return sock
+
+
+def claim(path: Path) -> bool:
+    """Reserve `path` until this process ends, and remove a socket that was abandoned there.
+
+    Returns False if another process has claimed the path, or has bound a socket to it.
+
+    Raises:
+        OSError: The lock file can't be created, or the socket can't be examined or removed.
+    """
+    # The lock keeps two starting processes from removing each other's new socket. We never close
+    # or delete the file. The kernel releases the lock on exit, and forks don't inherit it.
+    lock = os.open(f"{path}.claim", os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW, 0o600)
+    with suppress(BlockingIOError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as probe:
+        fcntl.lockf(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        # Other programs don't use our lock. A datagram probe fails with EPROTOTYPE as soon as a
+        # server has called `bind()`, whereas a stream probe would be refused until `listen()`.
+        if path.is_socket() and probe.connect_ex(str(path)) == errno.ECONNREFUSED:
+            path.unlink()
+        return not path.is_socket()
+    return False
 
 
 def connected_socket(path: str) -> socket.socket:

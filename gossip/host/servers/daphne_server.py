@@ -10,10 +10,13 @@ server.
 import asyncio
 import errno
 import os
+import re
 import socket
 import sys
+from contextlib import suppress
 from contextvars import copy_context
 from http import HTTPStatus
+from pathlib import Path
 from typing import Any, Final
 from urllib.parse import unquote
 
@@ -34,6 +37,7 @@ from gossip.utils.client_identity import CONNECTION, Connection
 from gossip.utils.loopback import is_loopback, is_loopback_address
 from gossip.utils.reasons import error_json
 from gossip.utils.stderr import unblocked
+from gossip.utils.unix_sockets import claim
 
 READ_SIZE: Final = 4_096
 """Bytes to read from one socket before moving on to the other sockets.
@@ -66,7 +70,7 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
     def __init__(self, application: Application, endpoints: list[str], **options: Any) -> None:
         self._context = copy_context()
         options |= _link_options()
-        endpoints = [_with_backlog(endpoint) for endpoint in endpoints]
+        endpoints = [_claimed(_with_backlog(endpoint)) for endpoint in endpoints]
         super().__init__(application, endpoints, ready_callable=self._guard, **options)
 
     def _guard(self) -> None:
@@ -145,6 +149,22 @@ def _bound_address(port: Any) -> str:
     # Don't use `getHost()`, because Daphne assumes that the socket of `--fd` is an IPv4 socket.
     with socket.socket(fileno=os.dup(port.fileno())) as bound:
         return bound.getsockname()[0] if bound.family in {socket.AF_INET, socket.AF_INET6} else ""
+
+
+def _claimed(endpoint: str) -> str:
+    """Claim the path of a `unix:` endpoint, and turn off Twisted's lock. Exit if it is in use.
+
+    Twisted's lock is a link to a process ID. After a container restarts, a live process often has
+    that ID, so Daphne would never start again. We keep Twisted's lock if we can't use our own.
+    """
+    if found := re.fullmatch(r"unix:(?:address=)?([^:=\\]+)(:(mode|backlog)=\d+)*", endpoint):
+        with suppress(OSError):
+            if not claim(Path(found[1])):
+                sys.exit(f"gossipnode: Another process is using {found[1]}. Stop it first.")
+            # An old lock would let a server that still trusts it remove our socket.
+            Path(f"{found[1]}.lock").unlink(missing_ok=True)
+            return f"{endpoint}:lockfile=0"
+    return endpoint
 
 
 def _with_backlog(endpoint: str) -> str:

@@ -91,7 +91,7 @@ class Connection(sqlite3.Connection):
         self._same_file.add(self)
         self.checkpoint_at(0)
         self._moved = 0
-        """The value of `total_changes` when `checkpoint_early` last attempted a checkpoint."""
+        """The value of `total_changes` when a checkpoint was last attempted."""
 
     def cursor(self, factory: Any = sqlite3.Cursor) -> Any:
         self.open_cursors.add(made := super().cursor(_tracked(factory)))
@@ -115,11 +115,17 @@ class Connection(sqlite3.Connection):
     def checkpoint_early(self) -> None:
         """Run a checkpoint if at least `EARLIER` rows have changed, without waiting for readers."""
         if self.total_changes - self._moved >= EARLIER:
-            self._moved = self.total_changes
-            # Ignore errors, because the commits are already safe in the write-ahead log. If the
-            # problem also makes a later commit fail, that commit reports it to its caller.
-            with suppress(sqlite3.Error):
-                self.cursor().execute("PRAGMA wal_checkpoint(PASSIVE)")
+            self.checkpoint()
+
+    def checkpoint(self) -> bool:
+        """Run a checkpoint without waiting. Return False if a reader kept it from finishing."""
+        self._moved = self.total_changes
+        # Ignore errors, because the commits are already safe in the write-ahead log. If the
+        # problem also makes a later commit fail, that commit reports it to its caller.
+        with suppress(sqlite3.Error):
+            busy, pages, moved = self.cursor().execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()
+            return bool(not busy and moved == pages)
+        return True
 
     def execute(self, sql: str, parameters: Any = (), /) -> sqlite3.Cursor:
         """Run a statement; close the connection if it fails."""

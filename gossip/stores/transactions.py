@@ -100,6 +100,11 @@ class Transactions:
         if isinstance(driver, sqlite.Connection):
             driver.checkpoint_early()
 
+    def checkpoint(self) -> bool:
+        """Run a SQLite checkpoint. Return False if it should be tried again later."""
+        driver: Any = connections[self._alias].connection
+        return isinstance(driver, sqlite.Connection) and driver.checkpoint()
+
     def close(self) -> None:
         """Close the connection."""
         if is_lost(self.file):

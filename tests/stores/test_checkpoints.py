@@ -1,18 +1,46 @@
 """Checkpoints: only the journal moves commits from SQLite's log into the database file."""
 
 import asyncio
+import sqlite3
+from contextlib import closing
 from pathlib import Path
 
+import pytest
 from django.db import connections, transaction
 
 from gossip.core.events import RequestId
+from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
+from gossip.stores import journal as module
+from gossip.stores.pinned_file import is_lost
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sqlite import EARLIER
 from tests.stores.test_journal import running
+from tests.support.waiting import until
 
 SIZE = 1_000 * 4_096
 """The size of the write-ahead log, in bytes, at which the journal runs a checkpoint."""
+
+
+@pytest.fixture(autouse=True)
+def never_idle(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep a slow machine from running an idle checkpoint that a test doesn't expect."""
+    monkeypatch.setattr(module, "POLL_INTERVAL", 3_600)
+
+
+@pytest.fixture
+def idle(never_idle, monkeypatch: pytest.MonkeyPatch):
+    """Return a function that waits until the journal has completed an idle poll."""
+    polls = []
+    monkeypatch.setattr(module, "POLL_INTERVAL", 0.01)
+    monkeypatch.setattr(module, "HANG_POLLS", 100_000)
+    monkeypatch.setattr(module, "is_lost", lambda file: polls.append(file) or is_lost(file))
+
+    async def wait() -> None:
+        polls.clear()
+        await until(lambda: len(polls) >= 2)
+
+    return wait
 
 
 def large(key: str, version: int) -> Entry:
@@ -34,6 +62,38 @@ async def test_journal_checkpoints_early_when_no_write_is_waiting(alias: str, fi
             journal.commit(RequestId(number), Entry(f"small/{number}", 1, b"1"))
             await answers.wait(1 + number)
         assert b"small/0" in await asyncio.to_thread(file.read_bytes)
+
+
+async def test_idle_journal_checkpoints_entries_but_not_members(alias, file, idle) -> None:
+    async with running(alias) as (journal, answers):
+        journal.commit(RequestId(1), Entry("written/key", 1, b"1"))
+        await answers.wait(1)
+        await idle()
+        assert b"written/key" in file.read_bytes()
+        journal.store_entry(Entry("learned/key", 1, b"1"))
+        await until(lambda: journal.backlog == 0)
+        await idle()
+        assert b"learned/key" in (before := file.read_bytes())
+        journal.store_peer(PeerRecord(node_id="a"))
+        await until(lambda: journal.backlog == 0)
+        await idle()
+        assert file.read_bytes() == before
+
+
+async def test_idle_checkpoint_waits_for_reader_without_writing(alias, file, idle) -> None:
+    files = file, file.with_name(f"{file.name}-wal")
+    async with running(alias) as (journal, answers):
+        with closing(sqlite3.connect(file, isolation_level=None)) as reader:
+            reader.execute("BEGIN")
+            reader.execute("SELECT * FROM gossip_node").fetchall()
+            journal.commit(RequestId(1), Entry("written/key", 1, b"1"))
+            await answers.wait(1)
+            await idle()
+            before = [each.stat().st_mtime_ns for each in files]
+            await idle()
+            assert [each.stat().st_mtime_ns for each in files] == before
+        await idle()
+        assert b"written/key" in file.read_bytes()
 
 
 async def test_only_journal_connection_runs_checkpoints(alias: str, file: Path) -> None:

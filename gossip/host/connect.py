@@ -123,6 +123,7 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: s
         return address
 
     node = RemoteNode(find, alias, name)
+    node.client.find_socket = lambda: local_address(settings.data_dir)
     check = WorkerCheck(settings, node)
     redis = await node.held.enter_async_context(open_redis(url))
     layer = await node.held.enter_async_context(open_layer(settings))

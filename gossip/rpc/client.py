@@ -3,6 +3,7 @@
 import asyncio
 import os
 from collections.abc import AsyncGenerator, Awaitable, Callable
+from contextlib import suppress
 from itertools import count
 from math import inf
 from time import monotonic
@@ -86,7 +87,11 @@ class RpcClient:
     ) -> None:
         self._find = find
         self._on_silence = on_silence
+        self.find_socket: Callable[[], Address | None] = lambda: None
+        """Returns the Unix socket to try if the worker's TCP address can't be reached, or None."""
         self._address: Address | None = None
+        self._tried = self._logged = ""
+        """The worker's TCP address that was tried last, and the one that was logged last."""
         self._session: _Session | None = None
         self._responsive = asyncio.Event()
         """Set while the node responds."""
@@ -146,7 +151,7 @@ class RpcClient:
 
         This cancels the current attempt, which may be stuck waiting for the previous worker.
         """
-        if self._monitor_task is not None:
+        if self._monitor_task is not None and not self._closing:
             self._monitor_task = self._tasks.start(self._monitor(self._monitor_task))
 
     async def wait_connected(self, within: float | None) -> None:
@@ -256,8 +261,8 @@ class RpcClient:
         while True:
             await self._poll()
             # An empty cache means that no worker has responded yet, or that the worker was rejected
-            # with `WrongWorker`. Don't log that as an outage.
-            if self._cached and self.silent_for > RESTART_WITHIN:
+            # with `WrongWorker`. Log that as an outage only if a published address was tried.
+            if (self._cached or self._tried) and self.silent_for > RESTART_WITHIN:
                 self._log_outage()
             if self._session is None:
                 await asyncio.sleep(RECONNECT_INTERVAL)
@@ -282,6 +287,7 @@ class RpcClient:
         self._address = self._session = self._listed_after = None
         self._responsive.clear()
         self._cached.clear()
+        self._tried = ""
         self._abort_all()
 
     async def _connect_to_latest(self) -> None:
@@ -296,12 +302,30 @@ class RpcClient:
             raise Unavailable(NO_WORKER)
         if self._session and self._address and address.epoch <= self._address.epoch:
             return
-        connection = await _open_connection(address, protocol.CALLS)
+        address, connection = await self._reach(address)
         if address != self._address:
             self._abort_all()
         self._open.add(connection)
         self._address = address
         self._session = _Session(connection, self._tasks, self._note_lost)
+
+    async def _reach(self, address: Address) -> tuple[Address, ClientConnection]:
+        """Open a connection for calls, and return it together with the address that worked.
+
+        A worker keeps publishing the IP address that its machine had when it took over, so fall
+        back to the Unix socket. Send the published secret there too, so that any other worker that
+        owns the socket, such as a deposed one, rejects the connection.
+        """
+        if not address.path:
+            self._tried = _host_and_port(address)
+        try:
+            return address, await _open_connection(address, protocol.CALLS)
+        except Unavailable:
+            if not address.path and (local := self.find_socket()):
+                address = msgspec.structs.replace(address, path=local.path)
+                with suppress(Unavailable):
+                    return address, await _open_connection(address, protocol.CALLS)
+            raise
 
     async def _check(self, session: "_Session") -> None:
         """Refresh the cached results. If the node does not respond, fail all pending calls."""
@@ -359,9 +383,14 @@ class RpcClient:
 
     def _log_outage(self) -> None:
         if self._outage:
+            # Log again if another worker has taken over, and can't be reached either.
+            if self._logged != self._tried:
+                self._logged, self._outage.lasts = self._tried, False
+            where = self._tried and f" at {self._tried}"
             self._outage.begin(
-                "The process that runs the node isn't responding, so writes fail until it returns"
-                " or another process takes over. Check that it is running, and read its log."
+                f"The process that runs the node isn't responding{where}, so writes fail until it"
+                " returns or another process takes over. Check that it is running, and read its"
+                " log."
             )
 
     def _abort_all(self) -> None:
@@ -373,13 +402,10 @@ class RpcClient:
         self._closing = True
         if self._session is not None:
             await self._session.settle()
-        # The monitor calls Redis, so it may survive the single cancellation of `Tasks.stop`.
-        monitor, self._monitor_task = self._monitor_task, None
-        if monitor is not None:
-            await cancel(monitor)
+        # Stop the tasks first, so that the monitor can't open another connection afterwards.
+        await self._tasks.stop()
         self._address = self._session = None
         self._abort_all()
-        await self._tasks.stop()
 
 
 class _Session:
@@ -452,6 +478,11 @@ class _Session:
             self.give_up("the worker was lost")
 
 
+def _host_and_port(address: Address) -> str:
+    host = f"[{address.host}]" if ":" in address.host else address.host
+    return f"{host}:{address.port}"
+
+
 async def _open_connection(address: Address, path: str) -> ClientConnection:
     options: dict[str, Any] = {
         "additional_headers": {"Authorization": authorization(address.secret)},
@@ -471,8 +502,6 @@ async def _open_connection(address: Address, path: str) -> ClientConnection:
             if address.path:
                 sock = connected_socket(address.path)
                 return await unix_connect(uri=f"ws://node{path}", sock=sock, **options)
-            host = f"[{address.host}]" if ":" in address.host else address.host
-            url = f"ws://{host}:{address.port}{path}"
-            return await connect(url, proxy=None, **options)
+            return await connect(f"ws://{_host_and_port(address)}{path}", proxy=None, **options)
     except (OSError, InvalidHandshake, ConnectionClosed) as error:
         raise Unavailable(f"{NO_WORKER}: {str(error) or 'timed out'}") from error

@@ -84,10 +84,10 @@ class Address(msgspec.Struct, frozen=True, array_like=True):
     port: int = 0
     secret: str = ""
     path: str = ""
-    """The path of a Unix socket, instead of host, port and secret. It may be too long for
+    """The path of a Unix socket, which is used instead of host and port. It may be too long for
     `connect()`, so use `gossip.utils.unix_sockets.connected_socket`."""
     store: Store | None = None
-    """The worker's database. None for a Unix socket, or if the worker runs an earlier release."""
+    """The worker's database. None if only its socket is known, or in an earlier release."""
 
 
 class Shared(Protocol):
@@ -110,7 +110,8 @@ class RpcServer:
     """Serves calls, streams and forwarded peer connections from the node's other processes.
 
     Clients must send `secret`. A Unix socket needs no secret, because `open_socket` restricts the
-    socket file to its owner.
+    socket file to its owner. A client that does send one there is looking for a particular worker,
+    and is rejected if the secret doesn't match.
 
     `check` returns once it is certain that this process is still the worker, and raises
     `Unavailable` if another process has taken over. `lease_left` returns the number of seconds
@@ -195,7 +196,7 @@ class RpcServer:
 
     async def open_socket(self, path: str) -> None:
         """Listen on a private Unix socket. The caller is responsible for removing its file."""
-        options = {"process_request": self._admit, **_OPTIONS}
+        options = {"process_request": partial(self._admit, private=True), **_OPTIONS}
         if sys.version_info >= (3, 13):
             # Stop asyncio from deleting the socket file when the server closes. It would use the
             # temporary path from `short_path`, which is no longer valid by then.
@@ -217,9 +218,12 @@ class RpcServer:
                 async with asyncio.timeout(STOP_WITHIN):
                     await asyncio.gather(*(caller.close() for caller in self._callers))
 
-    def _admit(self, connection: ServerConnection, request: Request) -> Response | None:
+    def _admit(
+        self, connection: ServerConnection, request: Request, *, private: bool = False
+    ) -> Response | None:
         presented = request.headers.get("Authorization", "").encode()
-        if self._secret and not compare_digest(presented, authorization(self._secret).encode()):
+        checked = presented.removeprefix(b"Bearer").strip() if private else self._secret
+        if checked and not compare_digest(presented, authorization(self._secret).encode()):
             return connection.respond(HTTPStatus.FORBIDDEN, "this is for processes of the node\n")
         if request.path not in self._handlers:
             return connection.respond(HTTPStatus.NOT_FOUND, "there is nothing here\n")

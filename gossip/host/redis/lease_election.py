@@ -204,7 +204,7 @@ class LeaseElection:
         """Serve other processes on a TCP port that is published in Redis, and on a Unix socket.
 
         The Unix socket is in the data directory. Processes on this machine use it if they don't
-        have the Redis URL, and as a fallback when they can't find the worker's TCP address.
+        have the Redis URL, and as a fallback when they can't reach the worker's TCP address.
         """
         settings = self._settings
         _log.info("taking_over", epoch=epoch)
@@ -225,7 +225,7 @@ class LeaseElection:
             shared=engine,
             settings=settings,
         )
-        remote, local = self._servers = server(secret), server()
+        remote, local = self._servers = server(secret), server(secret)
         # If a web process has handed the node to its only worker, no standby has been lost.
         stood_by = self._lease.stood_by and not self._lease.follows_web
         standby = StandbyMonitor(self._lease, stood_by=stood_by)

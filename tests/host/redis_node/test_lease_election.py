@@ -2,7 +2,9 @@
 
 import asyncio
 import os
+import socket
 from collections.abc import AsyncIterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +15,7 @@ from structlog.testing import capture_logs
 
 from gossip.conf import NodeSettings, load
 from gossip.core.errors import Unavailable
+from gossip.host.connect import connect
 from gossip.host.redis import lease_election
 from gossip.host.redis.backends import open_layer
 from gossip.host.redis.client import open_redis
@@ -40,6 +43,7 @@ class World:
         self.node = parts.node
         self.engine = Engine(parts)
         self.redis = redis
+        self.settings = settings
         self.epoch_holds = True
         self.election = LeaseElection(settings, redis, layer, "me")
 
@@ -146,3 +150,51 @@ async def test_temporary_database_failure_does_not_count_as_takeover(alias: str)
     await asyncio.to_thread(execute, alias, "ALTER TABLE away RENAME TO gossip_node")
     assert await holds
     assert logs[0]["event"] == "epoch_unknown"
+
+
+@pytest.fixture
+def closed_ports():
+    """Two ports that refuse connections."""
+    with socket.socket() as first, socket.socket() as second:
+        first.bind(("127.0.0.1", 0))
+        second.bind(("127.0.0.1", 0))
+        yield first.getsockname()[1], second.getsockname()[1]
+
+
+async def republish(world, **changes):
+    """Replace the worker's address in Redis, and return the settings that find the new one."""
+    address = msgspec.structs.replace(await world.find(), **changes)
+    # Use another prefix, so that the worker's next renewal doesn't restore the address.
+    await world.redis.set("{moved}:place", msgspec.msgpack.encode(address))
+    return replace(world.settings, redis_prefix="moved")
+
+
+async def test_client_uses_socket_of_lease_holder_if_tcp_address_is_unreachable(
+    world, closed_ports
+):
+    node = await connect(await republish(world, port=closed_ports[0]), foreign=True)
+    try:
+        await node.client.wait_connected(DEADLINE)
+        # A stream opens a connection of its own.
+        assert [step async for step in node.client.stream(DEADLINE, Worker.entries, "", "")] == []
+    finally:
+        await node.close()
+
+
+async def test_client_avoids_socket_of_deposed_worker_and_logs_each_unreachable_address(
+    world, closed_ports, monkeypatch
+):
+    monkeypatch.setattr("gossip.rpc.client.RESTART_WITHIN", 0)
+    first, second = closed_ports
+    with capture_logs() as logs:
+        settings = await republish(world, port=first, epoch=EPOCH + 1, secret="successor")
+        node = await connect(settings, foreign=True)
+        try:
+            assert not node.client.connected
+            await until(lambda: f"at 127.0.0.1:{first}," in str(logs))
+            await republish(world, port=second, epoch=EPOCH + 2, secret="next")
+            await until(lambda: f"at 127.0.0.1:{second}," in str(logs))
+            assert not node.client.connected
+        finally:
+            await node.close()
+    assert [line["event"] for line in logs].count("worker_failing") == 2

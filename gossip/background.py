@@ -106,7 +106,7 @@ class WithJobs:
         await self._lifecycle.wait_failed()
 
     async def finish(self) -> None:
-        await self._tasks.stop()
+        await self._tasks.stop_gently()
         await self._lifecycle.finish()
 
 

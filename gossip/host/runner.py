@@ -212,10 +212,10 @@ class Runner:
                 # Stop the background jobs first, because the next step may wait a while for another
                 # process to copy the node's run-time tags. The site has already shut down, and may
                 # have closed resources that the jobs need.
-                await self._jobs.stop()
+                await self._jobs.stop_gently()
                 await _first(task, self._hand_over_tags())
         finally:
-            await self._jobs.stop()
+            await self._jobs.stop_gently()
             self._stopping.set()
             await asyncio.wait((task,), timeout=STOP_WITHIN)
         if not task.done():

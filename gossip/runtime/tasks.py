@@ -95,7 +95,16 @@ class Tasks:
                     await asyncio.wait(tuple(self._tasks))
 
     async def stop(self) -> None:
-        """Cancel every task and give them `END_WITHIN` seconds to clean up."""
+        """Cancel the tasks repeatedly until they have ended, for at most `END_WITHIN` seconds."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(END_WITHIN):
+                await cancel(*self._tasks)
+
+    async def stop_gently(self) -> None:
+        """Cancel every task once, and give them `END_WITHIN` seconds to clean up.
+
+        Use this for a project's own code, whose cleanup a second cancellation would interrupt.
+        """
         for task in self._tasks:
             task.cancel()
         if self._tasks:

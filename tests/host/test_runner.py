@@ -27,6 +27,7 @@ from gossip.runtime import registry
 from gossip.runtime.engine import Engine
 from gossip.runtime.interfaces import EpochOver, NodeInterface
 from gossip.runtime.registry import running
+from gossip.runtime.tasks import CANCEL_EVERY
 from gossip.stores.loading import begin_epoch
 from gossip.stores.lock import EngineLock
 from tests.support.waiting import DEADLINE, PROMPTLY, until
@@ -325,6 +326,28 @@ async def test_stop_during_last_startup_step_does_not_start_jobs(
     runner = Runner(replace(settings, embedded=True), Role.SERVER, server=server())
     await runner.run()
     assert not ran.is_set()
+
+
+async def test_stop_does_not_interrupt_job_cleanup(settings, monkeypatch) -> None:
+    begun, cleaned = asyncio.Event(), asyncio.Event()
+
+    async def job() -> None:
+        try:
+            begun.set()
+            await asyncio.Event().wait()
+        finally:
+            await asyncio.sleep(3 * CANCEL_EVERY)
+            cleaned.set()
+
+    monkeypatch.setattr(background, "_jobs", [job])
+    monkeypatch.setattr("gossip.runtime.tasks.END_WITHIN", DEADLINE)
+    monkeypatch.setattr(NodeSettings, "database_alias", "default")
+    runner = Runner(replace(settings, embedded=True), Role.SERVER)
+    running = asyncio.create_task(runner.run())
+    await until(begun.is_set)
+    runner.stop()
+    await running
+    assert cleaned.is_set()
 
 
 async def test_site_serves_requests_after_node_startup_times_out(

@@ -1,4 +1,5 @@
 import asyncio
+from contextlib import suppress
 
 import pytest
 
@@ -30,11 +31,10 @@ async def test_stop_times_out_if_task_ignores_cancellation() -> None:
 
     async def stubborn() -> None:
         begun.set()
-        try:
-            await asyncio.Event().wait()
-        except asyncio.CancelledError:
-            await let_go.wait()
-            ended.set()
+        while not let_go.is_set():
+            with suppress(asyncio.CancelledError):
+                await let_go.wait()
+        ended.set()
 
     tasks = Tasks()
     tasks.start(stubborn())
@@ -43,6 +43,21 @@ async def test_stop_times_out_if_task_ignores_cancellation() -> None:
     assert not ended.is_set()
     let_go.set()
     await asyncio.wait_for(ended.wait(), DEADLINE)
+
+
+async def test_stop_ends_task_that_swallows_cancellation(monkeypatch) -> None:
+    monkeypatch.setattr("gossip.runtime.tasks.END_WITHIN", DEADLINE)
+
+    async def work() -> None:
+        with suppress(asyncio.CancelledError):
+            await asyncio.Event().wait()
+        await asyncio.Event().wait()
+
+    tasks = Tasks()
+    task = tasks.start(work())
+    await asyncio.sleep(0)
+    await tasks.stop()
+    assert task.cancelled()
 
 
 async def test_stop_returns_if_there_are_no_tasks() -> None:

@@ -17,10 +17,11 @@ LARGE = [KeyWrite(str(number), b"1") for number in range(1_000)]
 async def test_large_batches_are_serialized_and_small_batches_skip_queue() -> None:
     asked: list[WriteRequested] = []
     writers = WriteQueue(asked.append, lambda _: None, lambda: False, 10)
-    batches = [*[LARGE] * LARGE_WAITING, LARGE[:SMALL_KEYS]]
+    small = [KeyWrite(f"other-{number}", b"1") for number in range(SMALL_KEYS)]
+    batches = [*[LARGE] * LARGE_WAITING, small]
     tasks = [asyncio.create_task(writers.write(batch)) for batch in batches]
     await until(lambda: asked)
-    assert [list(each.writes) for each in asked] == [LARGE, LARGE[:SMALL_KEYS]]
+    assert [list(each.writes) for each in asked] == [LARGE, small]
     with pytest.raises(WriteRefused, match="too many"):
         await writers.write(LARGE)
     writers.reply(Reply(asked[0].request))

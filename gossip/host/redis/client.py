@@ -36,9 +36,14 @@ async def redis_timeout() -> AsyncIterator[None]:
     Raises `RedisUnavailable` if a call fails. The command may have run anyway, or may still run
     later, because a paused server that resumes still reads from connections that we have closed.
     """
+    task = asyncio.current_task()
+    before = task.cancelling() if task else 0
     try:
         async with asyncio.timeout(CALL_TIMEOUT):
             yield
+        # Before Python 3.12, redis-py swallows a cancellation that arrives while it sends.
+        if task and task.cancelling() > before:
+            raise asyncio.CancelledError
     except TimeoutError as error:
         raise RedisUnavailable(f"Redis did not answer within {CALL_TIMEOUT:g} seconds") from error
     except MovedError as error:

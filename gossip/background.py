@@ -116,7 +116,7 @@ def _is_cancelled() -> bool:
     return task is not None and task.cancelling() > 0
 
 
-def _close_broken_connections() -> None:
+def close_broken_connections() -> None:
     """Close the jobs' broken database connections, as Django does after a request.
 
     `close_old_connections` would also close healthy ones, which other jobs may be reading from.
@@ -153,6 +153,6 @@ async def keep_running(job: Job) -> None:
             pause = FIRST_PAUSE
         # Restart the job even if this fails, or if another job is blocking the shared thread.
         with suppress(Exception):
-            await asyncio.wait_for(sync_to_async(_close_broken_connections)(), pause)
+            await asyncio.wait_for(sync_to_async(close_broken_connections)(), pause)
         await asyncio.sleep(pause)
         pause = min(2 * pause, LONGEST_PAUSE)

@@ -23,11 +23,10 @@ from contextlib import suppress
 from typing import Final
 
 from asgiref.sync import sync_to_async
-from django.db import close_old_connections
 from django.dispatch import Signal
 
 from gossip import services
-from gossip.background import run_in_background
+from gossip.background import close_broken_connections, run_in_background
 from gossip.core.errors import GossipError
 from gossip.services import Change, ChangeKind, Gap, Message
 from gossip.services.messages import skip_expired
@@ -174,7 +173,7 @@ async def send_messages(begun: Callable[[], None] = lambda: None) -> None:
 
 
 async def _send_received(items: Iterable[Message | Gap | None]) -> None:
-    await sync_to_async(close_old_connections)()
+    await sync_to_async(close_broken_connections)()
     for item in items:
         if not isinstance(item, Message):
             await messages_missed.asend_robust(None, node_id=item and item.sender)
@@ -191,7 +190,7 @@ async def _send_current_state(kinds: set[ChangeKind], changes: services.Watch) -
 
     Returns the ID from which the watch can be resumed.
     """
-    await sync_to_async(close_old_connections)()
+    await sync_to_async(close_broken_connections)()
     if ChangeKind.PEER_JOINED in kinds:
         await _send_members()
     return await _send_entries(changes) if kinds & _DATA_KINDS else changes.start
@@ -236,7 +235,7 @@ async def _send_entries(changes: services.Watch) -> str:
 
 async def _send(change: Change) -> None:
     # Django closes broken connections after a request, but receivers run outside of requests.
-    await sync_to_async(close_old_connections)()
+    await sync_to_async(close_broken_connections)()
     if change.kind in _DATA_KINDS:
         await entry_changed.asend_robust(None, key=change.subject, entry=change.entry)
     else:

@@ -5,6 +5,8 @@ from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
 import pytest
+from asgiref.sync import sync_to_async
+from django.db import connections
 
 from gossip import services, signals
 from gossip.runtime import listeners, registry, watch
@@ -19,6 +21,7 @@ from gossip.signals import (
 )
 from gossip.testing import MemoryNode, memory_node
 from tests.api.conftest import FakeHandle
+from tests.stores.databases import database_at
 from tests.support.fake_node import FakeNode
 from tests.support.waiting import DEADLINE, until
 
@@ -59,6 +62,26 @@ async def test_receivers_get_changes_of_data_and_members(
     await until(lambda: len(received) == 3)
     sending.cancel()
     assert received == [("flags/dark", True), ("flags/dark", None), ("b", "peer_joined")]
+
+
+@pytest.mark.usefixtures("node")
+def test_signal_does_not_close_connection_that_job_is_reading_from(
+    received, tmp_path, django_db_blocker
+) -> None:
+    async def job() -> None:
+        cursor = await sync_to_async(lambda: connections[alias].cursor().execute("SELECT 1"))()
+        sending = asyncio.create_task(send_changes())
+        try:
+            await until(lambda: services.watch_counts().watching == 1)
+            await services.aset("key", 1)
+            await until(lambda: received)
+            assert await sync_to_async(cursor.fetchall)() == [(1,)]
+        finally:
+            sending.cancel()
+            await sync_to_async(connections.close_all)()
+
+    with django_db_blocker.unblock(), database_at(tmp_path / "site.sqlite3") as alias:
+        asyncio.run(job())
 
 
 @pytest.mark.usefixtures("node")

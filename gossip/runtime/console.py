@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Final
 from zoneinfo import ZoneInfo
 
-from gossip.runtime.sentences import describe
 from gossip.utils.escaping import in_line
 from gossip.utils.log import NAME, TZ_AT_START
+from gossip.utils.sentences import describe
 from gossip.utils.stderr import STDERR
 
 MAX_NAMES: Final = 2_000

@@ -8,8 +8,8 @@ import pytest
 from gossip.core.effects import NoticeKind
 from gossip.host.election import RUNS_ELSEWHERE
 from gossip.runtime.listeners import LISTENERS
-from gossip.runtime.sentences import ADVICE, SENTENCES, describe, placeholders
 from gossip.runtime.watchers import OF_CHANGES
+from gossip.utils.sentences import ADVICE, SENTENCES, describe, placeholders
 from tests.support.child_process import ROOT
 
 LOGGERS = {"log", "_log", "_warnings", "self._warnings", "self.sockets", "self"}

@@ -140,8 +140,8 @@ async def keep_running(job: Job) -> None:
             _log.warning(
                 "job_failed",
                 job=name,
-                detail="A task that the job was awaiting was cancelled, so the job will be"
-                " restarted. If that is expected, catch the CancelledError in the job.",
+                detail="A task that the job was awaiting was cancelled. If"
+                " that is expected, catch the CancelledError in the job.",
             )
         except GossipError as error:
             _log.warning("job_failed", job=name, detail=str(error))

@@ -18,6 +18,7 @@ from gossip.conf.databases import Database, postgres
 from gossip.conf.fields import variable
 from gossip.conf.memory_limit import memory_limit
 from gossip.conf.parsers import HostRule, tags_parser
+from gossip.conf.redis_url import parse_redis_url
 from gossip.core.config import Config
 from gossip.core.events import Copies
 from gossip.core.limits import Limits
@@ -555,6 +556,16 @@ class NodeSettings:
         """
         has_others = self.bootstrap_peers or self.redis_url or self.found_after is None
         return self.embedded and not has_others
+
+    @property
+    def redis_address(self) -> str:
+        """The address of Redis for a message, without credentials. It is empty without Redis."""
+        if self.redis_url is None:
+            return ""
+        url = parse_redis_url(self.redis_url)
+        return url.path or ", ".join(
+            f"{parsers.in_header(host)}:{port}" for host, port in url.hosts
+        )
 
     @property
     def published_prefixes(self) -> tuple[str, ...]:

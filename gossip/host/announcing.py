@@ -7,6 +7,7 @@ terminal, because a program reads the same facts from other events and from the 
 import asyncio
 import logging
 import socket
+from collections import deque
 from contextlib import suppress
 from threading import Thread
 from typing import Final
@@ -25,19 +26,30 @@ from gossip.version import __version__
 
 READY_POLL: Final = 0.05
 """Seconds between two checks of whether a starting node is ready."""
-HEALTH_POLL: Final = 2.0
+HEALTH_POLL: Final = 1.0
 """Seconds between two checks for new health problems, if the log goes to a terminal."""
-_NOT_SHOWN: Final = {Problem.STARTING, Problem.STOPPING, Problem.OFFLINE}
-"""The health reasons that describe what the operator has asked for."""
-_DETAILS_LOGGED: Final = {
-    Problem.BOOTSTRAP,
-    Problem.CLOCK,
-    Problem.IDENTITY,
-    Problem.JOURNAL,
-    Problem.REFUSED,
-    Problem.SHARED_URL,
+_NOT_SHOWN: Final = {Problem.STARTING, Problem.STOPPING, Problem.OFFLINE, Problem.REDIS}
+"""The health reasons that the operator has asked for, or that events always report."""
+_UNJOINED: Final = {Problem.BOOTSTRAP, Problem.REFUSED}
+_JOINING: Final = {*_UNJOINED, Problem.CATCHING_UP, Problem.PROVISIONAL, Problem.BEHIND}
+"""The stages of one trouble, which is resolved only when none of them is left."""
+_EVENTS: Final[dict[str, tuple[set[str], set[str]]]] = {
+    **dict.fromkeys(_JOINING, (set(), {"ready"})),
+    **dict.fromkeys(_UNJOINED, ({"bootstrap_silent", "not_admitted"}, {"ready", "peer_joined"})),
+    Problem.ADMISSION_FILES: (set(), {"rules_changed"}),
+    Problem.CERTIFICATE: ({"tls_problem"}, {"tls_reloaded"}),
+    Problem.CLOCK: ({"clock_differs"}, set()),
+    Problem.DAMAGED: ({"row_damaged"}, set()),
+    Problem.FETCH: ({"fetch_failed"}, set()),
+    Problem.IDENTITY: ({"id_taken"}, set()),
+    Problem.JOURNAL: ({"journal_failing"}, {"journal_recovered"}),
+    Problem.LOST: ({"peer_removed"}, {"peer_joined", "peer_left"}),
+    Problem.SETTINGS: ({"settings_differ"}, set()),
+    Problem.SHARED_URL: ({"shared_url"}, set()),
+    Problem.STANDBY: ({"standby_lost"}, {"standby_found"}),
+    Problem.TOKENS_FILE: (set(), {"tokens_changed"}),
 }
-"""The health reasons whose details aren't repeated, because an event has just given them."""
+"""Maps a health problem to the events that can report its beginning, and those for its end."""
 
 _log = get_logger()
 
@@ -92,26 +104,38 @@ def _describe_cluster(overview: Overview, settings: NodeSettings) -> str:
 
 
 async def _show_problems(engine: Engine, terminal: ConsoleHandler) -> None:
-    """Show each health problem with its remedy when it appears, and say when it is resolved."""
-    shown: set[str] = set()
+    """Say when a health problem begins and ends, unless an event has just said so."""
+    known: set[str] = set()
+    before: set[str] = set()
+    events = deque[set[str]](maxlen=3)
     while True:
         await asyncio.sleep(HEALTH_POLL)
         problems = (await engine.interface.overview()).problems
-        current = problems.keys() - _NOT_SHOWN
-        for kind in sorted(shown - current):
-            terminal.show(logging.INFO, f"Resolved: {explain_reason(kind).title}.")
-        for kind in sorted(current - shown):
-            # It is normal for a new node to catch up.
-            level = logging.INFO if kind == Problem.CATCHING_UP else logging.WARNING
-            text, advice = _describe_problem(problems[kind]), explain_reason(kind).advice
-            terminal.show(level, text, f"health: {kind}", advice)
-        shown = current
+        events.append(terminal.shown)
+        terminal.shown, recent = set(), set().union(*events)
+        # Wait for two polls to agree, because an event can come just after its problem.
+        now = problems.keys() - _NOT_SHOWN
+        current, before = (now & before) | (known & (now | before)), now
+        if current & _JOINING:
+            current |= known & _JOINING
+        for kind in sorted(current - known):
+            has_cause = bool(_UNJOINED & (known if kind in _UNJOINED else current))
+            if not recent & _EVENTS.get(kind, (set(),))[0]:
+                _show_problem(terminal, problems[kind], has_cause=has_cause)
+        for kind in sorted(known - current):
+            is_repeat = kind in _JOINING and kind != min(known & _JOINING)
+            if not (is_repeat or recent & _EVENTS.get(kind, (set(), set()))[1]):
+                terminal.show(logging.INFO, f"Resolved: {explain_reason(kind).title}.")
+        known = current
 
 
-def _describe_problem(reason: str) -> str:
-    title = explain_reason(reason).title
-    detail = "" if kind_of(reason) in _DETAILS_LOGGED else reason.partition(":")[2].strip()
-    if not detail:
-        return f"{title}."
-    # The details are either full sentences or a list, such as the names of lost members.
-    return f"{title}. {detail}" if detail.endswith(".") else f"{title}: {detail}"
+def _show_problem(terminal: ConsoleHandler, reason: str, *, has_cause: bool) -> None:
+    """Show a health problem. `has_cause` means that the user knows why the node can't join."""
+    kind, about, text = kind_of(reason), explain_reason(reason), reason.partition(":")[2].strip()
+    if has_cause and kind in {*_UNJOINED, Problem.CATCHING_UP}:
+        return
+    # Details in full sentences include the remedy. The others are a list, such as of members.
+    if not text.endswith("."):
+        text = f"{about.title}{text and ': '}{text}. {about.advice}"
+    is_normal = kind == Problem.CATCHING_UP or (has_cause and kind == Problem.PROVISIONAL)
+    terminal.show(logging.INFO if is_normal else logging.WARNING, text, f"health: {kind}")

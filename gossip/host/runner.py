@@ -391,12 +391,11 @@ class Runner:
             except ConfigurationError as error:
                 # Keep serving, because a web process needs less than a worker does. For example,
                 # it may not be allowed to read the node's private key.
-                detail = (
-                    "This node has no worker, so writes fail until you start `manage.py rungossip"
-                    f" --no-web`. This process only serves HTTP, for the following reason: {error}"
-                )
-                if await self._wait(vacancy.confirm()):
-                    _log.warning("worker_missing", detail=detail)
+                if await self._wait(vacancy.confirm()) and self._remote is not None:
+                    self._remote.client.report_missing(
+                        "This process only serves HTTP, so writes fail until you start `manage.py"
+                        f" rungossip --no-web`. {error}"
+                    )
         return None
 
     async def _serve_as_client(
@@ -420,8 +419,8 @@ class Runner:
             if wait:
                 timeout = connect.startup_timeout(self._settings)
                 await self._wait(node.client.wait_connected(timeout))
-        except Unavailable as error:
-            _log.warning("worker_missing", detail=str(error))
+        except Unavailable:
+            node.client.report_missing()
         await self._open_port()
         registry.register(node)
         self._admit_requests()
@@ -461,7 +460,9 @@ class Runner:
                 registry.unregister(self._remote)
             await engine.begin(development=self._role is Role.DEVELOPMENT)
             if any(self._published):
-                publishing.start(publisher.publish_shared(*self._published))
+                # A site's channel layer may use another server than its node.
+                redis = "" if self._settings.embedded else self._settings.redis_address
+                publishing.start(publisher.publish_shared(*self._published, redis))
             self._backoff = MIN_BACKOFF
             self._admit_requests()
             reporting = Tasks()

@@ -35,6 +35,7 @@ from gossip.layer.groups import (
 )
 from gossip.services import Subscription, WatchEnded
 from gossip.utils.log import Outage, get_logger
+from gossip.utils.redis_errors import RedisOutage
 
 PAUSE: Final = 0.025
 """The minimum pause between batches of changes, in seconds.
@@ -56,10 +57,13 @@ RETRY: Final = 1.0
 _log = get_logger()
 
 
-async def publish_shared(prefixes: tuple[str, ...], topics: tuple[str, ...] = ()) -> None:
+async def publish_shared(
+    prefixes: tuple[str, ...], topics: tuple[str, ...] = (), redis: str = ""
+) -> None:
     """Publish until cancelled, if the channel layer is shared between processes, as with Redis.
 
-    Run this only in the process that runs the engine.
+    Run this only in the process that runs the engine. `redis` is the address of the node's Redis,
+    if the layer uses that server.
     """
     try:
         layer = get_channel_layer()
@@ -73,7 +77,7 @@ async def publish_shared(prefixes: tuple[str, ...], topics: tuple[str, ...] = ()
             " to consumers. Add a 'default' entry to CHANNEL_LAYERS.",
         )
     elif not isinstance(layer, InMemoryChannelLayer):
-        await publish(layer, prefixes, topics)
+        await publish(layer, prefixes, topics, redis)
 
 
 async def publish_in_memory(prefixes: tuple[str, ...], topics: tuple[str, ...] = ()) -> None:
@@ -88,7 +92,9 @@ async def publish_in_memory(prefixes: tuple[str, ...], topics: tuple[str, ...] =
         await publish(layer, prefixes, topics)
 
 
-async def publish(layer: Any, prefixes: tuple[str, ...], topics: tuple[str, ...] = ()) -> None:
+async def publish(
+    layer: Any, prefixes: tuple[str, ...], topics: tuple[str, ...] = (), redis: str = ""
+) -> None:
     """Publish to the node's groups on `layer` until cancelled.
 
     If `prefixes` isn't empty, this publishes member changes, and changes to keys that start with
@@ -102,18 +108,20 @@ async def publish(layer: Any, prefixes: tuple[str, ...], topics: tuple[str, ...]
     def wanted_message(item: Item) -> bool:
         return item.key is None or item.key.startswith(topics)
 
+    outage = RedisOutage("publishing", redis, in_worker=True)
     async with asyncio.TaskGroup() as tasks:
         if prefixes:
             watch = partial(services.watch, prefix=_single_prefix(prefixes), internal=True)
             wanted = {ENTRIES: wanted_entry, MEMBERS: lambda item: item.key is None}
-            tasks.create_task(_publish(layer, watch, wanted))
+            tasks.create_task(_publish(layer, outage, watch, wanted))
         if topics:
             listen = partial(services.alisten, _single_prefix(topics), internal=True)
-            tasks.create_task(_publish(layer, listen, {MESSAGES: wanted_message}))
+            tasks.create_task(_publish(layer, outage, listen, {MESSAGES: wanted_message}))
 
 
 async def _publish(
     layer: Any,
+    outage: Outage,
     subscribe: Callable[[], AbstractAsyncContextManager[Subscription[Any]]],
     wanted: Mapping[str, Callable[[Item], bool]],
 ) -> None:
@@ -121,7 +129,6 @@ async def _publish(
 
     `wanted` maps each group's message type to a predicate that selects the items for that group.
     """
-    outage = Outage("publishing")
     while True:
         try:
             async with subscribe() as watch:
@@ -179,7 +186,7 @@ class _Group:
             async with asyncio.timeout(SEND_WITHIN):
                 await self._layer.group_send(self._name, message)
         except Exception as error:  # noqa: BLE001  # exception types vary by layer
-            self._outage.begin(str(error) or type(error).__name__)
+            self._outage.begin(error)
             return False
         finally:
             _raise_if_cancelled()

@@ -11,6 +11,7 @@ from typing import Any, Final
 from weakref import WeakSet
 
 import msgspec
+from django.conf import settings
 from websockets.asyncio.client import ClientConnection, connect, unix_connect
 from websockets.exceptions import ConnectionClosed, ConnectionClosedOK, InvalidHandshake
 
@@ -29,11 +30,6 @@ from gossip.runtime.websocket import PING_INTERVAL, PING_TIMEOUT
 from gossip.utils.log import Outage, get_logger
 from gossip.utils.unix_sockets import connected_socket
 
-NO_WORKER: Final = (
-    "no worker of this node answers at present"
-    " (with Redis, only `manage.py rungossip --no-web` is one)"
-)
-"""The default error message when no worker can be reached."""
 TAKEOVER_TIMEOUT: Final = 1.0
 """Seconds that calls wait for another process to take over after the worker is lost.
 
@@ -65,8 +61,20 @@ and not every node has a snapshot.
 _log = get_logger()
 
 
+def no_worker(why: str = "") -> str:
+    """Return the message for a worker that can't be reached. Clients may see it."""
+    # In a site with Redis, a plain `rungossip` is only a web process.
+    option = " --no-web" if settings.GOSSIP.embedded else ""
+    return (
+        f"no worker of this node answers{why and f' ({why})'}, so writes fail. Start `python"
+        f" manage.py rungossip{option}`"
+    )
+
+
 class WrongWorker(Unavailable):
     """The worker that was found doesn't use the database of this process."""
+
+    caused_by = "store_differs"
 
 
 class RpcClient:
@@ -90,8 +98,12 @@ class RpcClient:
         self.find_socket: Callable[[], Address | None] = lambda: None
         """Returns the Unix socket to try if the worker's TCP address can't be reached, or None."""
         self._address: Address | None = None
-        self._tried = self._logged = ""
-        """The worker's TCP address that was tried last, and the one that was logged last."""
+        self._tried = ""
+        """The worker's TCP address that was tried last."""
+        self._logged: str | None = ""
+        """The address in the last warning, or None if another event explained that warning."""
+        self._caused_by = ""
+        """The event that explains the last failure, if Redis or the wrong database caused it."""
         self._session: _Session | None = None
         self._responsive = asyncio.Event()
         """Set while the node responds."""
@@ -107,7 +119,7 @@ class RpcClient:
         self._monitor_task: asyncio.Task[None] | None = None
         self._closing = False
         self._outage = Outage(name) if name else None
-        self.last_error = NO_WORKER
+        self.last_error = no_worker()
         """A message for users that explains why the worker can't be reached."""
         self.stale: str | None = None
         """Why the latest response may be stale, or None. See `NodeInterface.stale`."""
@@ -153,6 +165,13 @@ class RpcClient:
         """
         if self._monitor_task is not None and not self._closing:
             self._monitor_task = self._tasks.start(self._monitor(self._monitor_task))
+
+    def report_missing(self, detail: str = "") -> None:
+        """Warn that this process starts without a worker, and log when one arrives."""
+        fields = {"caused_by": self._caused_by} if self._caused_by else {}
+        _log.warning("worker_missing", detail=detail or self._explain(), **fields)
+        self._outage = self._outage or Outage("worker")
+        self._outage.lasts, self._logged = True, None if fields else self._tried
 
     async def wait_connected(self, within: float | None) -> None:
         """Wait up to `within` seconds for the worker to respond, or raise `Unavailable`."""
@@ -260,9 +279,13 @@ class RpcClient:
         await cancel(*before)
         while True:
             await self._poll()
-            # An empty cache means that no worker has responded yet, or that the worker was rejected
-            # with `WrongWorker`. Log that as an outage only if a published address was tried.
-            if (self._cached or self._tried) and self.silent_for > RESTART_WITHIN:
+            if self._caused_by and not self._cached:
+                # Redis or the wrong database keeps us from the worker, and has been reported. Once
+                # that is fixed, give the worker the usual time to start.
+                self._last_response_at = monotonic() - TAKEOVER_TIMEOUT
+            # A shell that has never found a worker has no outage to report.
+            is_expected = self._cached or self._tried or self._logged is None
+            if is_expected and self.silent_for > RESTART_WITHIN:
                 self._log_outage()
             if self._session is None:
                 await asyncio.sleep(RECONNECT_INTERVAL)
@@ -273,7 +296,7 @@ class RpcClient:
         try:
             await self._connect_to_latest()
         except Unavailable as error:
-            self.last_error = str(error)
+            self.last_error, self._caused_by = str(error), getattr(error, "caused_by", "")
             if isinstance(error, WrongWorker):
                 self._forget_worker()
         if self._session is not None:
@@ -299,7 +322,8 @@ class RpcClient:
         failover, Redis may return the address of a previous worker.
         """
         if (address := await self._find()) is None:
-            raise Unavailable(NO_WORKER)
+            self._tried = ""
+            raise Unavailable(no_worker())
         if self._session and self._address and address.epoch <= self._address.epoch:
             return
         address, connection = await self._reach(address)
@@ -377,21 +401,21 @@ class RpcClient:
         if self.connected:
             self._responsive.clear()
             self._last_response_at = monotonic()
-            self.last_error = NO_WORKER
+            self.last_error = no_worker()
             if not session.closed_gracefully:
                 self._log_outage()
 
     def _log_outage(self) -> None:
         if self._outage:
             # Log again if another worker has taken over, and can't be reached either.
-            if self._logged != self._tried:
+            if self._logged is None or (self._tried and self._tried != self._logged):
                 self._logged, self._outage.lasts = self._tried, False
-            where = self._tried and f" at {self._tried}"
-            self._outage.begin(
-                f"The process that runs the node isn't responding{where}, so writes fail until it"
-                " returns or another process takes over. Check that it is running, and read its"
-                " log."
-            )
+            self._outage.begin(self._explain())
+
+    def _explain(self) -> str:
+        """Return `last_error` for the log, which may include the worker's address."""
+        where = self._tried and f" at {self._tried}"
+        return self.last_error.replace(" answers", f" answers{where}", 1)
 
     def _abort_all(self) -> None:
         for connection in tuple(self._open):
@@ -503,5 +527,10 @@ async def _open_connection(address: Address, path: str) -> ClientConnection:
                 sock = connected_socket(address.path)
                 return await unix_connect(uri=f"ws://node{path}", sock=sock, **options)
             return await connect(f"ws://{_host_and_port(address)}{path}", proxy=None, **options)
-    except (OSError, InvalidHandshake, ConnectionClosed) as error:
-        raise Unavailable(f"{NO_WORKER}: {str(error) or 'timed out'}") from error
+    except (ConnectionRefusedError, FileNotFoundError) as error:
+        raise Unavailable(no_worker()) from error
+    except OSError as error:
+        # The text of the error would include the worker's address.
+        raise Unavailable(no_worker(os.strerror(error.errno) if error.errno else "")) from error
+    except (InvalidHandshake, ConnectionClosed) as error:
+        raise Unavailable(no_worker(str(error))) from error

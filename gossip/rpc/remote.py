@@ -17,7 +17,7 @@ from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.core.user_messages import Outgoing
-from gossip.rpc.client import NO_WORKER, RESPONSE_TIMEOUT, RpcClient
+from gossip.rpc.client import RESPONSE_TIMEOUT, RpcClient, no_worker
 from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.forwarding import ForwardingHub
 from gossip.rpc.protocol import WORKER, Method, P, T, Worker
@@ -406,7 +406,7 @@ class RemoteNode:
         Callers can then use cached or stored data instead of waiting for a new worker.
         """
         if not self.client.connected:
-            raise Unavailable(NO_WORKER)
+            raise Unavailable(no_worker())
 
     async def watch(
         self, interest: ChangeFilter, after: str | None, reader: asyncio.AbstractEventLoop

@@ -2,6 +2,9 @@
 
 Each event is one line, with the local time, the level and a sentence. `gossip.runtime.logs` chooses
 between this format and logfmt.
+
+Unlike logfmt, this format shows a trouble only once. It leaves out an event whose field `caused_by`
+names another event, and shows an outage of Redis once however many parts of the node notice it.
 """
 
 import logging
@@ -20,8 +23,13 @@ from gossip.utils.stderr import STDERR
 
 MAX_NAMES: Final = 2_000
 """The number of members whose names are remembered, which is twice the size of a full cluster."""
-_INDENT: Final = " " * len("12:00:00 WARNING ")
-_ONLY_FOR_DEBUGGING: Final = {"node", "database", "carrying_tags"}
+_ONLY_FOR_DEBUGGING: Final = {
+    "node",
+    "database",
+    "carrying_tags",
+    "running_as_worker",
+    "lease_taken",
+}
 """Routine startup events, which are shown only at the level `debug`."""
 _DIM: Final = "2"
 _COLORS: Final = {"INFO": "32", "WARNING": "33", "ERROR": "1;31", "CRITICAL": "1;31"}
@@ -39,17 +47,32 @@ class ConsoleHandler(logging.Handler):
         self._zone = _local_zone()
         self._names: dict[object, str] = {}
         """The names of members by their IDs. Some events have only the ID of a member."""
+        self._without_redis: set[str] = set()
+        """The parts of this process that can't use the node's Redis, such as `lease`."""
+        self.shown: set[str] = set()
+        """The events that were shown since `gossip.host.announcing` last replaced this set."""
         STDERR.describe_dropped = self._describe_dropped
 
     def emit(self, record: logging.LogRecord) -> None:
         """Write the record's line, followed by its traceback if it has one."""
         try:
             fields = getattr(record, NAME, {})
-            is_debugging = logging.getLogger(NAME).isEnabledFor(logging.DEBUG)
-            if fields.get("event") == "listening":
-                self.show_plain(describe(fields))
-            elif is_debugging or fields.get("event") not in _ONLY_FOR_DEBUGGING:
-                STDERR.write_escaped(f"{self.format(record)}\n")
+            event, text = fields.get("event", ""), self.format(record)
+            part, _, change = event.rpartition("_")
+            is_news = event not in _ONLY_FOR_DEBUGGING and "caused_by" not in fields
+            if change == "failing" and "redis" in fields:
+                is_news = not self._without_redis
+                self._without_redis.add(part)
+            elif change == "recovered" and part in self._without_redis:
+                self._without_redis.remove(part)
+                is_news, text = not self._without_redis, self._line("INFO", "Redis works again.")
+            if event == "listening":
+                # A browser can't open the address that stands for all interfaces.
+                link = describe(fields).replace("//0.0.0.0:", "//127.0.0.1:")
+                self.show_plain(link.replace("//[::]:", "//[::1]:"))
+            elif is_news or logging.getLogger(NAME).isEnabledFor(logging.DEBUG):
+                self.shown.add(event)
+                STDERR.write_escaped(f"{text}\n")
         except Exception:  # noqa: BLE001  # logging must never raise an error in its caller
             self.handleError(record)
 
@@ -71,13 +94,12 @@ class ConsoleHandler(logging.Handler):
         if logging.getLogger(NAME).isEnabledFor(logging.INFO):
             STDERR.write_escaped(f"{in_line(text)}\n")
 
-    def show(self, level: int, text: str, label: str = "", advice: str = "") -> None:
+    def show(self, level: int, text: str, label: str = "") -> None:
         """Write a line that isn't an event, and that other handlers therefore don't receive."""
         if logging.getLogger(NAME).isEnabledFor(level):
-            line = self._line(logging.getLevelName(level), text, label)
-            STDERR.write_escaped(f"{line}\n{_INDENT}{in_line(advice)}\n" if advice else f"{line}\n")
+            STDERR.write_escaped(f"{self._line(logging.getLevelName(level), text, label)}\n")
 
-    def _line(self, level: str, text: str, label: str) -> str:
+    def _line(self, level: str, text: str, label: str = "") -> str:
         parts = [
             self._colored(f"{datetime.now(self._zone):%H:%M:%S}", _DIM),
             self._colored(f"{level:7}", _COLORS.get(level, _DIM)),

@@ -12,7 +12,8 @@ from django.conf import settings
 
 from gossip.core.effects import Notice, NoticeKind
 from gossip.runtime.console import ConsoleHandler
-from gossip.utils.log import NAME, get_logger, logfmt
+from gossip.utils.escaping import logfmt
+from gossip.utils.log import NAME, get_logger
 from gossip.utils.stderr import STDERR, unblocked, without_waiting
 
 _log = get_logger()

@@ -6,6 +6,7 @@ our output. `visible` also escapes invisible characters, which could make two ke
 
 import json
 import re
+from collections.abc import Mapping
 from typing import Final, Protocol
 
 _CONTROLS: Final = (
@@ -77,3 +78,18 @@ def _escape(found: re.Match[str]) -> str:
     """Return the character's JSON escape, which is a surrogate pair for characters above U+FFFF."""
     code = ord(found[0])
     return f"\\u{code:04x}" if code <= 0xFFFF else json.dumps(found[0]).strip('"')
+
+
+def logfmt(fields: Mapping[str, object]) -> str:
+    """Return one line of `key=value` pairs, without control characters."""
+    pairs = (
+        key if value is True else f"{key}={_logfmt_value(value)}" for key, value in fields.items()
+    )
+    return in_line(" ".join(pairs).replace("\n", r"\n"))
+
+
+def _logfmt_value(value: object) -> str:
+    text = "" if value is None else "false" if value is False else str(value)
+    if set(text).isdisjoint(' ="'):
+        return text
+    return '"' + text.replace("\\", r"\\").replace('"', r"\"") + '"'

@@ -11,14 +11,14 @@ import logging
 import os
 import sys
 from collections import Counter
-from collections.abc import Mapping
 from functools import partial
 from inspect import currentframe
 from time import monotonic
 from traceback import walk_stack
 from typing import Any, Final
 
-from gossip.utils.escaping import in_line
+from gossip.utils.escaping import in_line, logfmt
+from gossip.utils.sentences import describe
 
 NAME: Final = "gossip"
 WARN_EVERY: Final = 60.0
@@ -69,22 +69,10 @@ def _emit(level: int, event: str, /, exc_info: Any, **fields: object) -> None:
         stack = enumerate(walk_stack(currentframe()), 1)
         depth = next((at for at, (frame, _) in stack if frame.f_globals is not globals()), 1)
         extra = {NAME: fields}
-        logger.log(level, logfmt(fields), exc_info=exc_info or None, extra=extra, stacklevel=depth)
-
-
-def logfmt(fields: Mapping[str, object]) -> str:
-    """Return one line of `key=value` pairs, without control characters."""
-    pairs = (
-        key if value is True else f"{key}={_logfmt_value(value)}" for key, value in fields.items()
-    )
-    return in_line(" ".join(pairs).replace("\n", r"\n"))
-
-
-def _logfmt_value(value: object) -> str:
-    text = "" if value is None else "false" if value is False else str(value)
-    if set(text).isdisjoint(' ="'):
-        return text
-    return '"' + text.replace("\\", r"\\").replace('"', r"\"") + '"'
+        # Without any handler, Python prints the bare message, so give a person a sentence.
+        is_for_person = not logger.hasHandlers() and sys.stderr and sys.stderr.isatty()
+        text = in_line(describe(fields)) if is_for_person else logfmt(fields)
+        logger.log(level, text, exc_info=exc_info or None, extra=extra, stacklevel=depth)
 
 
 _log = get_logger()
@@ -111,11 +99,13 @@ class Outage:
         self._name = name
         self.lasts = False
 
-    def begin(self, error: object) -> None:
+    def begin(self, error: object, **fields: object) -> None:
         """Record a failure, and log it if it is the first of this outage."""
         if not self.lasts:
             self.lasts = True
-            _log.warning(f"{self._name}_failing", detail=str(error))
+            _log.warning(
+                f"{self._name}_failing", detail=str(error) or type(error).__name__, **fields
+            )
 
     def end(self) -> None:
         """Record a success, and log the recovery if there was an outage."""

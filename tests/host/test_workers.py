@@ -284,7 +284,7 @@ def test_web_process_without_worker_serves_stored_data_and_reports_cause(
                 )
             return False
 
-        eventually(lambda: says("Redis: "))
+        eventually(lambda: says("The node can't use Redis ("))
         assert web.client.data() == {"k": 1}
         redis.start()
         eventually(lambda: says("No worker of this node answers"))

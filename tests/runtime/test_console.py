@@ -38,8 +38,8 @@ def lines(code, **options):
 
 def test_peers_are_called_by_name_even_in_events_that_have_only_their_id():
     refused = (
-        "WARNING Rejected a message or an update from a peer ({}). Ignored a frame. If this keeps"
-        " happening, check that peer's settings and its log. [input_refused]"
+        "WARNING Rejected input from the peer {}. Ignored a frame. If this keeps happening, check"
+        " that peer's log. [input_refused]"
     )
     assert lines(
         f"refused = Notice(NoticeKind.INPUT_REFUSED, {ID!r}, 'Ignored a frame.')\n"
@@ -69,7 +69,7 @@ def test_control_characters_from_peers_and_libraries_are_escaped():
         "log.warning(text, field=text); logging.getLogger(text).error(text)\n"
         "log.info('listening', url=text)\n"
         "from gossip.runtime.console import console\n"
-        "console().show(logging.WARNING, text, text, text)\n"
+        "console().show(logging.WARNING, text, text)\n"
         "try: raise ValueError(text)\n"
         "except ValueError: log.exception('node_failed')",
         NO_COLOR="1",
@@ -77,8 +77,7 @@ def test_control_characters_from_peers_and_libraries_are_escaped():
     assert all(character.isprintable() or character == "\n" for character in output)
     assert f"{ESCAPED} changed its tags: {ESCAPED}\n" in output
     assert f"ERROR   {ESCAPED} [{ESCAPED}]\n" in output
-    advice = "Fix the cause, and start the node again unless it restarts automatically."
-    _, traceback = output.split(f"The node failed. {advice} [node_failed]\n")
+    _, traceback = output.split("The node failed. [node_failed]\n")
     assert "ValueError" in traceback
     assert all(line.startswith("    ") for line in traceback.splitlines())
 
@@ -104,6 +103,32 @@ def test_routine_startup_events_are_shown_only_at_debug_level():
     assert lines(code) == []
     debug = "logs.configure('debug')"
     assert lines(code, setup=debug) == ["INFO    The node's database is a.sqlite3."]
+
+
+def test_overlapping_redis_outages_are_shown_once():
+    shown = lines(
+        "from gossip.utils.redis_errors import RedisOutage\n"
+        "outages = [RedisOutage(name, 'db:6379') for name in ('publishing', 'lease', 'view')]\n"
+        "for each in outages: each.begin(ConnectionRefusedError(111, 'Connection refused'))\n"
+        "for each in outages: log.info('stopping'); each.end()"
+    )
+    assert shown[0].startswith("WARNING Can't use Redis at db:6379 (connection refused).")
+    assert shown[1:] == [*["INFO    Stopping."] * 3, "INFO    Redis works again."]
+
+
+def test_event_that_another_event_explains_is_hidden():
+    assert lines("log.warning('worker_missing', caused_by='store_differs')") == []
+
+
+@pytest.mark.parametrize(("host", "link"), [("0.0.0.0", "127.0.0.1"), ("[::]", "[::1]")])
+def test_status_page_link_uses_loopback_instead_of_all_interfaces(host, link):
+    shown = lines(f"log.info('listening', url='http://{host}:3001')")
+    assert shown == [f"Status page: http://{link}:3001/"]
+
+
+def test_warning_is_sentence_if_logging_is_not_configured():
+    code = "log.warning('development_node', detail='No node is running.')"
+    assert lines(code, setup="") == ["No node is running."]
 
 
 def test_dropped_lines_are_reported_in_terminal_format():

@@ -21,5 +21,10 @@ class OnTerminal(BackgroundProcess):
         """The output without colors, and without the warnings that a busy machine can cause."""
         return re.sub(r"(?m)^.*\[(loop_held_up|paused)\]\n", "", COLOR.sub("", self.raw))
 
+    @property
+    def warnings(self) -> list[str]:
+        """The lines of `text` that are warnings or errors."""
+        return re.findall(r"(?m)^[\d:]+ (?:WARNING|ERROR) .*", self.text)
+
     def _open_output(self) -> tuple[int, int]:
         return pty.openpty()

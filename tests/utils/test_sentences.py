@@ -6,10 +6,9 @@ from collections import defaultdict
 import pytest
 
 from gossip.core.effects import NoticeKind
-from gossip.host.election import RUNS_ELSEWHERE
 from gossip.runtime.listeners import LISTENERS
 from gossip.runtime.watchers import OF_CHANGES
-from gossip.utils.sentences import ADVICE, SENTENCES, describe, placeholders
+from gossip.utils.sentences import SENTENCES, describe, placeholders
 from tests.support.child_process import ROOT
 
 LOGGERS = {"log", "_log", "_warnings", "self._warnings", "self.sockets", "self"}
@@ -36,7 +35,7 @@ def logged_in(tree):
             case ast.Call(ast.Attribute(logger, method), [ast.Constant(str(event))], keywords):
                 if ast.unparse(logger) in LOGGERS and method in METHODS:
                     yield event, {each.arg for each in keywords}
-            case ast.Call(ast.Name("Outage"), [ast.Constant(str(name))]):
+            case ast.Call(ast.Name("Outage" | "RedisOutage"), [ast.Constant(str(name)), *_]):
                 yield from outage(name)
 
 
@@ -54,23 +53,21 @@ def events():
 def test_every_event_has_sentence_or_detail(events):
     assert len(events) > 100
     undescribed = {event for event, fields in events.items() if "detail" not in fields}
-    assert undescribed - SENTENCES.keys() == set()
+    # The terminal has one sentence for the end of every outage of Redis.
+    assert undescribed - SENTENCES.keys() == {"layer_recovered", "lease_recovered"}
 
 
-def test_every_outage_and_member_event_has_sentence(events):
-    """The `detail` of these events is only an error or an address."""
+def test_every_member_event_has_sentence():
+    """The `detail` of these events doesn't name the member."""
     members = {kind.value for kind in NoticeKind if kind.startswith("peer_")}
-    outages = {
-        event.replace("_recovered", "_failing")
-        for event in events
-        if event.endswith("_recovered") and event != "journal_recovered"
-    }
-    assert (members | outages) - SENTENCES.keys() == set()
+    assert members - SENTENCES.keys() == set()
 
 
 def test_sentences_use_only_existing_events_and_fields(events):
     assert SENTENCES.keys() - events.keys() == set()
-    missing = {event: placeholders(text) - events[event] for event, text in SENTENCES.items()}
+    missing = {
+        event: placeholders(text) - events[event] - {"detail"} for event, text in SENTENCES.items()
+    }
     assert {event: fields for event, fields in missing.items() if fields} == {}
 
 
@@ -91,19 +88,13 @@ def test_event_without_usable_sentence_is_described_by_its_fields(fields, text):
     assert describe(fields) == text
 
 
-def test_advice_follows_sentence_and_detail():
-    assert ADVICE.keys() <= SENTENCES.keys()
-    text = describe({"event": "lease_failing", "detail": "Redis: refused"})
-    assert text == f"{SENTENCES['lease_failing']} Redis: refused. {ADVICE['lease_failing']}"
+@pytest.mark.parametrize(
+    ("fields", "text"), [({}, "The node failed."), ({"detail": "why"}, "The node failed. Why.")]
+)
+def test_sentence_includes_detail_if_event_has_one(fields, text):
+    assert describe({"event": "node_failed", **fields}) == text
 
 
 def test_braces_in_field_values_are_not_expanded():
     fields = {"event": "peer_updated", "peer": "{detail}", "detail": "a={peer.__class__}"}
     assert describe(fields) == "{detail} changed its tags: a={peer.__class__}"
-
-
-def test_standby_names_data_directory_and_explains_second_node():
-    text = describe({"event": "standing_by", "data_dir": "data/3001", "detail": RUNS_ELSEWHERE})
-    assert "data/3001. Another process runs the node" in text
-    assert "takes over the node" in text
-    assert "To run a second node instead, set a different PORT." in text

@@ -12,7 +12,7 @@ from typing import Final
 from channels_redis.pubsub import RedisPubSubChannelLayer
 from redis.exceptions import RedisError
 
-from gossip.utils.log import Outage
+from gossip.utils.redis_errors import RedisOutage
 
 GROUP: Final = "processes"
 NOBODY: Final = "processes.probe"
@@ -30,9 +30,11 @@ async def announce(layer: RedisPubSubChannelLayer) -> None:
             await layer.group_send(GROUP, {"type": "worker"})
 
 
-async def listen(layer: RedisPubSubChannelLayer, on_announcement: Callable[[], None]) -> None:
-    """Call `on_announcement` after each announcement, until cancelled."""
-    channel = await _join(layer)
+async def listen(
+    layer: RedisPubSubChannelLayer, on_announcement: Callable[[], None], address: str = ""
+) -> None:
+    """Call `on_announcement` after each announcement, until cancelled. `address` is for the log."""
+    channel = await _join(layer, RedisOutage("layer", address))
     try:
         # After the first subscription, the channel layer reconnects automatically.
         while True:
@@ -45,9 +47,9 @@ async def listen(layer: RedisPubSubChannelLayer, on_announcement: Callable[[], N
             await layer.group_discard(GROUP, channel)
 
 
-async def _join(layer: RedisPubSubChannelLayer) -> str:
+async def _join(layer: RedisPubSubChannelLayer, outage: RedisOutage) -> str:
     """Create a channel, add it to the group and return it. Retries while Redis is unavailable."""
-    outage, channel = Outage("layer"), ""
+    channel = ""
     while True:
         try:
             if not channel:

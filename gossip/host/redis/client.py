@@ -16,13 +16,16 @@ from redis.exceptions import MovedError, NoPermissionError, RedisError, Response
 from gossip.conf.backends import sentinel_options, server_options
 from gossip.conf.redis_url import parse_redis_url
 from gossip.core.errors import Unavailable
+from gossip.utils.redis_errors import explain
 
 CALL_TIMEOUT: Final = 2.0
 """The timeout for a Redis call in seconds. It is shorter than the default lease term."""
 
 
 class RedisUnavailable(Unavailable):
-    """Redis didn't respond, or rejected a command. The message is meant for the operator."""
+    """Redis didn't respond, or rejected a command. Clients may see the message."""
+
+    caused_by = "layer_failing"
 
 
 class RedisUnfit(RedisUnavailable):
@@ -44,13 +47,11 @@ async def redis_timeout() -> AsyncIterator[None]:
         # Before Python 3.12, redis-py swallows a cancellation that arrives while it sends.
         if task and task.cancelling() > before:
             raise asyncio.CancelledError
-    except TimeoutError as error:
-        raise RedisUnavailable(f"Redis did not answer within {CALL_TIMEOUT:g} seconds") from error
     except MovedError as error:
         why = "GOSSIP_REDIS_URL leads to a Redis Cluster: use a single Redis, or Sentinel"
         raise RedisUnfit(why) from error
-    except RedisError as error:
-        raise RedisUnavailable(f"Redis: {str(error) or type(error).__name__}") from error
+    except (RedisError, TimeoutError) as error:
+        raise RedisUnavailable(f"the node can't use Redis ({explain(error)[0]})") from error
 
 
 class Script:
@@ -73,8 +74,7 @@ class Script:
                 if isinstance(error, NoPermissionError) or "unknown command" in str(error):
                     why = (
                         "Redis must let a worker run scripts on the node's keys. Give the user in"
-                        " GOSSIP_REDIS_URL the permission +@scripting and access to those keys,"
-                        f" and don't rename the scripting commands. Redis responded with: {error}"
+                        " GOSSIP_REDIS_URL the permission +@scripting, and access to those keys."
                     )
                     raise RedisUnfit(why) from error
                 raise

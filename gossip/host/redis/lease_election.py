@@ -23,7 +23,7 @@ from redis.asyncio import Redis
 from gossip.conf import NodeSettings, data_dir
 from gossip.core.errors import ConfigurationError
 from gossip.core.health import Problem
-from gossip.host.election import POLL_INTERVAL, RUNS_ELSEWHERE, Election
+from gossip.host.election import POLL_INTERVAL, Election
 from gossip.host.redis import announcements, snapshot_cache, store_check
 from gossip.host.redis.addresses import worker_hosts
 from gossip.host.redis.backends import open_layer
@@ -40,7 +40,8 @@ from gossip.runtime.timers import instant
 from gossip.stores.identity import resolve
 from gossip.stores.lock import EngineLock
 from gossip.stores.rows import stored_epoch
-from gossip.utils.log import Outage, get_logger
+from gossip.utils.log import get_logger
+from gossip.utils.redis_errors import RedisOutage
 
 STANDBY_TIMEOUT_TERMS: Final = 2
 """A standby counts as lost once it has been missing from Redis for this many lease terms.
@@ -102,8 +103,11 @@ class LeaseElection:
             term=settings.lease_term / 1000,
             web=web,
         )
-        self._outage = Outage("lease")
-        self.why_lost = RUNS_ELSEWHERE
+        self._outage = RedisOutage("lease", settings.redis_address)
+        self.why_lost = (
+            "Another process runs this node. This process is its standby, and takes over if it"
+            " stops."
+        )
         self._keeping: list[asyncio.Task[None]] = []
         """The task that renews the lease while the node loads its data."""
         self._servers: tuple[RpcServer, ...] = ()
@@ -133,10 +137,7 @@ class LeaseElection:
             raise ConfigurationError(str(error)) from error
         except RedisUnavailable as error:
             self._outage.begin(error)
-            self.why_lost = (
-                f"No worker can take the node over until Redis works ({error}). Check that Redis"
-                " is running, and that GOSSIP_REDIS_URL is correct."
-            )
+            self.why_lost = "This process is a standby worker, and waits for Redis."
             return False
         if won:
             self._won()
@@ -144,7 +145,9 @@ class LeaseElection:
 
     async def wait_won(self) -> None:
         changed = asyncio.Event()
-        listening = asyncio.create_task(announcements.listen(self._layer, changed.set))
+        listening = asyncio.create_task(
+            announcements.listen(self._layer, changed.set, self._settings.redis_address)
+        )
         checked = False
         try:
             while not await self._is_ours(self._lease.try_acquire()):
@@ -208,6 +211,7 @@ class LeaseElection:
         """
         settings = self._settings
         _log.info("taking_over", epoch=epoch)
+        self._outage.in_worker = True
         guard = LeaseGuard(
             self._lease,
             epoch,

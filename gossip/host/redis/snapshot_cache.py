@@ -22,7 +22,7 @@ from gossip.rpc.remote import RemoteNode
 from gossip.runtime import registry
 from gossip.runtime.engine import Engine
 from gossip.runtime.tasks import cancel, in_thread, report_failure
-from gossip.utils.log import Outage
+from gossip.utils.redis_errors import RedisOutage
 
 KEY: Final = "view"
 """The cache key that holds the whole snapshot, so that each read and write is atomic."""
@@ -58,7 +58,8 @@ async def publish_snapshots(
         return
     # Poll less often without Redis, because no other process reads the snapshot.
     poll = POLL_INTERVAL if settings.redis_url else LOCAL_POLL_INTERVAL
-    task = asyncio.create_task(_publish(_Cache(settings), engine, in_doubt, poll), name="view")
+    cache = _Cache(settings, in_worker=True)
+    task = asyncio.create_task(_publish(cache, engine, in_doubt, poll), name="view")
     task.add_done_callback(report_failure)
     try:
         yield
@@ -117,7 +118,10 @@ async def poll_snapshots(settings: NodeSettings, node: RemoteNode) -> None:
     """Copy the cached snapshot to `node` whenever no worker is connected. Runs until cancelled."""
     cache = _Cache(settings)
     while True:
-        if not node.client.connected and (found := await cache.read()) is not None:
+        # Keep reading during an outage of Redis, to notice when it ends.
+        if (cache.outage.lasts or not node.client.connected) and (
+            found := await cache.read()
+        ) is not None:
             node.keep_snapshot(found)
         await asyncio.sleep(POLL_INTERVAL)
 
@@ -125,10 +129,10 @@ async def poll_snapshots(settings: NodeSettings, node: RemoteNode) -> None:
 class _Cache:
     """Accesses the cached snapshot for a single task. Errors are logged instead of raised."""
 
-    def __init__(self, settings: NodeSettings) -> None:
+    def __init__(self, settings: NodeSettings, *, in_worker: bool = False) -> None:
         self._settings = settings
         self._backend: BaseCache | None = None
-        self._outage = Outage("view")
+        self.outage = RedisOutage("view", settings.redis_address, in_worker=in_worker)
         self._plain: object = None
 
     async def write(self, plain: object) -> bool:
@@ -162,7 +166,8 @@ class _Cache:
         except Exception as error:  # noqa: BLE001  # Django's caches have no common exception
             # Reconnect next time, because the server may have become a replica.
             self._backend = None
-            self._outage.begin(str(error)[:200])
+            # A `ValueError` means that Redis works, but has a snapshot that we can't decode.
+            self.outage.begin(str(error)[:200] if isinstance(error, ValueError) else error)
             return False
-        self._outage.end()
+        self.outage.end()
         return True

@@ -29,8 +29,9 @@ from gossip.stores.loading import Contents, contents
 from gossip.stores.location import database_name
 from gossip.stores.lock import NO_PORT
 from gossip.stores.rows import stored_epoch
-from gossip.utils.log import Outage, get_logger
+from gossip.utils.log import get_logger
 from gossip.utils.loopback import is_loopback
+from gossip.utils.redis_errors import RedisOutage
 
 LISTENS_WITHIN: Final = 10.0
 """Seconds to wait for a web server of this node that has announced our port to open it.
@@ -53,7 +54,7 @@ class Vacancy:
         self._own_redis = own_redis
         self._last = lease.LastWorker(0, None)
         self._grace = Grace(settings.lease_term / 1000)
-        self._outage = Outage("lease")
+        self._outage = RedisOutage("lease", settings.redis_address)
         self.worker_seen = False
         """Whether a worker has been found, even if it has stopped since then."""
 
@@ -82,13 +83,13 @@ class Vacancy:
         """
         while not self.worker_seen:
             try:
-                if await self._is_vacant(first_look=not as_worker):
-                    return True
+                is_vacant = await self._is_vacant(first_look=not as_worker)
             except RedisUnavailable as error:
-                self._outage.begin(
-                    f"Writes fail until Redis works ({error}). Check that Redis is running, and"
-                    " that GOSSIP_REDIS_URL is correct."
-                )
+                self._outage.begin(error)
+            else:
+                self._outage.end()
+                if is_vacant:
+                    return True
             await asyncio.sleep(POLL_INTERVAL)
         return False
 
@@ -154,8 +155,8 @@ class Vacancy:
         if self._last.epoch > epoch or not _continues(self._last.store, name, ours):
             raise ConfigurationError(
                 f"The last worker with GOSSIP_REDIS_PREFIX={prefix!r} used another database than"
-                f" {name}. That is expected if you have moved, restored or deleted the data."
-                " Otherwise, check GOSSIP_DATA_DIR, and give each node its own prefix."
+                f" {name}. Unless you have moved, restored or deleted the data, check"
+                " GOSSIP_DATA_DIR."
             )
         return ours
 

@@ -83,7 +83,7 @@ async def test_client_uses_database_number_from_url(server: Valkey) -> None:
 
 async def test_wrong_password_error_does_not_include_password(server: Valkey) -> None:
     line = await complaint(server.tcp_url.replace("://", "://:wrong@", 1))
-    assert "invalid username-password pair" in line
+    assert "wrong password" in line
     assert "wrong" not in line.replace("WRONGPASS", "")
 
 
@@ -91,7 +91,7 @@ async def test_tls_requires_trusted_certificate(server: Valkey, tmp_path: Path) 
     certificate = certified("localhost", tmp_path)
     async with tls_before(server.port, certificate) as port:
         url = f"rediss://:pass%3Aword@localhost:{port}"
-        assert "CERTIFICATE_VERIFY_FAILED" in await complaint(url)
+        assert "isn't trusted" in await complaint(url)
         assert await ping(f"{url}?ssl_ca_certs={certificate}")
         assert await ping(f"{url}?ssl_cert_reqs=none")
 
@@ -100,14 +100,15 @@ async def test_tls_requires_certificate_matching_url_host(server: Valkey, tmp_pa
     certificate = certified("other.invalid", tmp_path)
     async with tls_before(server.port, certificate) as port:
         url = f"rediss://:pass%3Aword@localhost:{port}?ssl_ca_certs={certificate}"
-        assert "Hostname mismatch" in await complaint(url)
+        assert "another host name" in await complaint(url)
         assert await ping(f"{url}&ssl_check_hostname=false")
 
 
-async def test_connection_error_includes_server_address() -> None:
-    port = free_port()
-    assert f"127.0.0.1:{port}" in await complaint(f"redis://127.0.0.1:{port}")
-    assert "/no/such.sock" in await complaint("unix:///no/such.sock")
+async def test_connection_error_gives_cause_without_address() -> None:
+    refused = await complaint(f"redis://127.0.0.1:{free_port()}")
+    assert refused == "the node can't use Redis (connection refused)"
+    missing = await complaint("unix:///no/such.sock")
+    assert missing == "the node can't use Redis (its socket doesn't exist)"
 
 
 async def test_call_to_hanging_server_times_out(server: Valkey) -> None:
@@ -117,7 +118,7 @@ async def test_call_to_hanging_server_times_out(server: Valkey) -> None:
         with server.paused():
             # First over the open connection, then over a new one.
             for _ in range(2):
-                with pytest.raises(RedisUnavailable, match="Timeout"):
+                with pytest.raises(RedisUnavailable, match="no response"):
                     async with asyncio.timeout(GENEROUS), redis_timeout():
                         await redis.ping()
         async with redis_timeout():
@@ -127,7 +128,7 @@ async def test_call_to_hanging_server_times_out(server: Valkey) -> None:
 async def test_redis_timeout_context_manager_raises_after_two_seconds(monkeypatch) -> None:
     # Restore the real timeout, which conftest.py lengthens.
     monkeypatch.setattr("gossip.host.redis.client.CALL_TIMEOUT", CALL_TIMEOUT)
-    with pytest.raises(RedisUnavailable, match="did not answer within 2 seconds"):
+    with pytest.raises(RedisUnavailable, match="no response"):
         async with asyncio.timeout(GENEROUS), redis_timeout():
             await asyncio.Event().wait()
 
@@ -151,7 +152,7 @@ async def test_readonly_script_error_makes_client_reconnect(server: Valkey) -> N
     wrapped = "ERR Error running script: @user_script: 1: -READONLY You can't write"
     async with open_redis(with_password(server.url)) as redis:
         before = await redis.client_id()
-        with pytest.raises(RedisUnavailable, match="READONLY"):
+        with pytest.raises(RedisUnavailable, match="read-only replica"):
             await Script(redis, "return redis.error_reply(ARGV[1])")([], wrapped)
         assert await redis.client_id() != before
 

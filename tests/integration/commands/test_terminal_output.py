@@ -9,7 +9,6 @@ from threading import Timer
 import pytest
 
 from gossip import __version__
-from gossip.utils.explanations import explain_reason
 from tests.support.child_process import running_process
 from tests.support.manual import Command, commands
 from tests.support.node_process import Launch, NodeProcess
@@ -38,7 +37,7 @@ def test_readme_shows_what_make_run_prints(tmp_path):
             terminal = stack.enter_context(on_terminal(node))
             terminal.wait_for("Ready.")
             # On a busy machine, a new node may report that it is still catching up.
-            printed = re.sub(r"(?m)^.*\[health: .*\n.*\n|^.* Resolved: .*\n", "", terminal.text)
+            printed = re.sub(r"(?m)^.*\[health: .*\n|^.* Resolved: .*\n", "", terminal.text)
             assert command.shows(without_times_and_version(printed)), terminal.text
 
 
@@ -55,17 +54,17 @@ def test_terminal_shows_startup_lines_under_every_server(tmp_path, launch):
     assert "event=" not in terminal.text
 
 
-def test_terminal_shows_remedy_of_health_problem_until_node_is_ready(tmp_path):
+def test_missing_bootstrap_peer_is_one_warning_until_node_is_ready(tmp_path):
     first, second = (NodeProcess(port, tmp_path / str(port)) for port in free_ports(2))
     second.settings = {"GOSSIP_BOOTSTRAP_PEERS": first.url, "GOSSIP_FOUND_AFTER": "600000"}
-    provisional = explain_reason("provisional")
     with on_terminal(second) as terminal:
-        terminal.wait_for(provisional.advice)
+        terminal.wait_for("[health: provisional]")
+        [warning] = terminal.warnings
+        assert first.url in warning
         assert "Ready." not in terminal.text
+        assert "Resolved" not in terminal.text
         with first:
             terminal.wait_for("Ready. This node joined a cluster with 1 other member.")
-            terminal.wait_for(f"Resolved: {provisional.title}.")
-        assert terminal.text.count(provisional.advice) == 1
 
 
 @pytest.mark.parametrize("launch", [Launch.RUNGOSSIP, Launch.DAPHNE])

@@ -124,7 +124,7 @@ def test_rungossip_exits_if_port_belongs_to_another_node(node, tmp_path):
 def test_rungossip_alone_runs_node_when_redis_starts_later_and_after_kill(node):
     node.redis.kill()
     process = node.rungossip()
-    assert "Writes fail until Redis works" in logged(process, "lease_failing")
+    assert "Writes fail unless a worker" in logged(process, "lease_failing")
     assert process.client.get("/healthz").status == 200
     node.redis.start()
     process.wait_ready()

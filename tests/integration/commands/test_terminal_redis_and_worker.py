@@ -1,0 +1,76 @@
+"""On a terminal, an outage of Redis or a missing worker is one warning, and one line at its end."""
+
+import signal
+
+import pytest
+
+from tests.support.long_timeouts import LONG_TIMEOUTS
+from tests.support.node_process import Launch, NodeProcess
+from tests.support.ports import free_port
+from tests.support.redis_server import valkey
+from tests.support.terminal import OnTerminal
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.full
+
+
+@pytest.fixture
+def redis():
+    with valkey() as server:
+        yield server
+
+
+@pytest.fixture
+def node(redis, tmp_path):
+    return NodeProcess(free_port(), tmp_path / "node", settings={"GOSSIP_REDIS_URL": redis.tcp_url})
+
+
+def typed(node, launch):
+    node.launch = launch
+    return OnTerminal(node.command(), env=node.environment())
+
+
+def test_worker_reports_redis_outage_once(node, redis):
+    with typed(node, Launch.RUNGOSSIP) as worker:
+        worker.wait_for("Ready.")
+        redis.kill()
+        node.client.set("published", 1)
+        eventually(lambda: "redis" in str(node.client.health().get("reasons")))
+        redis.start()
+        worker.wait_for("Redis works again.")
+        [warning] = worker.warnings
+        assert warning.count(f":{redis.port}") == 1
+        assert "writes still work" in warning
+        assert "Start Redis" in warning
+        assert worker.text.count("again") == 1
+
+
+def test_daphne_reports_missing_worker_only_once_redis_works(node, redis):
+    redis.kill()
+    with typed(node, Launch.DAPHNE) as daphne:
+        daphne.wait_for("Status page")
+        [warning] = daphne.warnings
+        assert "(connection refused)" in warning
+        message = node.client.post("key", 1).json["message"]
+        assert message == "The node can't use Redis (connection refused)"
+        redis.start()
+        daphne.wait_for("Start `python manage.py rungossip`")
+        assert "Redis works again." in daphne.text
+        assert len(daphne.warnings) == 2
+
+
+def test_daphne_reports_arrival_and_stop_of_worker(node):
+    node.settings |= LONG_TIMEOUTS
+    with typed(node, Launch.DAPHNE) as daphne:
+        daphne.wait_for("Status page")
+        with typed(node, Launch.RUNGOSSIP) as worker:
+            worker.wait_for("Ready.")
+            assert worker.text.count("worker") == 1
+            daphne.wait_for("worker is running")
+            worker.stop(signal.SIGINT, timeout=60)
+        daphne.wait_for("[worker_failing]")
+        assert ["Start `python manage.py rungossip`" in it for it in daphne.warnings] == [True] * 2
+        message = node.client.post("key", 1).json["message"]
+        assert message.startswith("No worker of this node answers")
+        assert "Start `python manage.py rungossip`" in message
+        assert "127.0.0.1" not in message

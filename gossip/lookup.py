@@ -182,11 +182,9 @@ class Lookup(registry.Fallback):
         if not can_have_threads():
             return None
         command = "rungossip --no-web`" if _needs_no_port(node) else "rungossip` on a free PORT"
-        redis = " and GOSSIP_REDIS_URL" if node.redis_url else ""
         return (
-            f"This process can't find a running node for the data directory {node.data_dir}. Start"
-            f" one with `manage.py {command}. If the node is already running, run this code on the"
-            f" same machine, as the same user, and with the same GOSSIP_DATA_DIR{redis}."
+            f"No running node was found for the data directory {node.data_dir}. Start one with"
+            f" `manage.py {command}."
         )
 
     def _development_store(self) -> "Contents | None":

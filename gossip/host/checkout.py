@@ -41,10 +41,9 @@ def _dict_in_checkout(settings: Any, node: NodeSettings) -> Iterator[str]:
     if not (is_named_so and "gossip.api.middleware.HostCheck" in settings.MIDDLEWARE):
         return
     text = (
-        "the GOSSIP dictionary is only for a node inside your own site. With the dictionary, the"
-        " node ignores DATABASE_URL, and the permissions in REST_FRAMEWORK don't protect it. Use"
-        " environment variables instead. If the node has already run with the dictionary, keep its"
-        f" port and data by setting PORT={node.port} and GOSSIP_DATA_DIR={node.data_dir}"
+        "the GOSSIP dictionary is only for a node inside your own site, and makes the node ignore"
+        " DATABASE_URL and the permissions in REST_FRAMEWORK. Use environment variables instead. To"
+        f" keep the node's port and data, set PORT={node.port} and GOSSIP_DATA_DIR={node.data_dir}"
     )
     if getattr(settings, "REST_FRAMEWORK", {}).get("DEFAULT_PERMISSION_CLASSES"):
         raise SystemExit(f"gossipnode: {text}")

@@ -58,9 +58,8 @@ class Timers:
             self._warnings.warn(
                 "loop_held_up",
                 seconds=f"{late:.1f}",
-                detail=f"The node couldn't run for {late:.1f} seconds. Either code blocked the"
-                " event loop, or the process was paused or overloaded.",
-                remedy="To run the node in a separate process from your code, start `manage.py"
-                " rungossip --no-web` before the web server.",
+                detail=f"The node couldn't run for {late:.1f} seconds.",
+                remedy="If your code blocks the event loop, run the node in its own process with"
+                " `manage.py rungossip --no-web`. Otherwise, check the machine's load.",
             )
         self._enqueue(TimerFired(effect.timer, effect.generation))

@@ -18,21 +18,19 @@ from gossip.stores.full_disk import error_code, full_disk_advice, is_full_disk
 from gossip.stores.location import database_name
 
 REPLACE_FILE: Final = (
-    "Stop the node, and move the file and any -wal and -shm files elsewhere. Keep them, because"
-    " other nodes have no copy of your users and tables. Then start the node with"
-    " GOSSIP_BOOTSTRAP_PEERS set to a running node, so that it downloads the keys again. If no"
-    " other node has the keys, restore a backup."
+    "Stop the node, and move the damaged file and any -wal and -shm files aside. Keep them, because"
+    " peers don't have your users and tables. Then restart with GOSSIP_BOOTSTRAP_PEERS, or restore"
+    " a backup if no peer has the keys."
 )
 """Advice for a SQLite file that is damaged beyond repair."""
 _SAME_USER: Final = "Run this command as the user who owns the file and its directory."
-_DAMAGED: Final = f"The file is damaged. {REPLACE_FILE}"
 _MIGRATE: Final = "Its tables are missing or outdated, so run `python manage.py migrate` first."
 _ADVICE: Final = {
-    "SQLITE_BUSY": "Another process is writing to it. Try again when that process has finished.",
+    "SQLITE_BUSY": "Another process is writing to it. Wait for that process, or stop it.",
     "SQLITE_READONLY": _SAME_USER,
     "SQLITE_ERROR": "Its tables may be missing or outdated. To update them, start the node first.",
-    "SQLITE_NOTADB": _DAMAGED,
-    "SQLITE_CORRUPT": _DAMAGED,
+    "SQLITE_NOTADB": REPLACE_FILE,
+    "SQLITE_CORRUPT": REPLACE_FILE,
     "SQLITE_IOERR": "Check the disk and the system log for errors.",
     # PostgreSQL's codes for a missing table and a missing column. Its messages can't be matched,
     # because they may be in any language.
@@ -40,10 +38,6 @@ _ADVICE: Final = {
     "42703": _MIGRATE,
 }
 """Maps each database error code to advice for its most likely cause."""
-_CHECK_SERVER: Final = (
-    "Check that PostgreSQL is running, and that the host, port, database name, user and password in"
-    " DATABASE_URL or DATABASES are correct."
-)
 
 _START_FIRST: Final = "start the node first, or set GOSSIP_DATA_DIR and PORT as the node has them"
 _FOREIGN: Final = "run this as the user that runs the node"
@@ -59,17 +53,24 @@ _READ_ADVICE: Final = {
 
 def database_error(alias: str, problem: object) -> ConfigurationError:
     """Return a one-line error with the database's name, the problem and any known remedy."""
-    code = error_code(problem)
     if isinstance(problem, DatabaseFailure) and is_full_disk(alias, problem):
-        advice = full_disk_advice(alias)
-    elif code == "SQLITE_CANTOPEN":
+        return _refusal(alias, f"{_one_line(problem)}. {full_disk_advice(alias)}")
+    if error_code(problem) == "SQLITE_CANTOPEN":
         return open_error(alias)
-    elif _cannot_connect(alias, problem):
-        advice = _CHECK_SERVER
-    else:
-        advice = _for_code(_ADVICE, code)
-    cause = _one_line(problem)
-    return _refusal(alias, f"{cause.rstrip('.')}. {advice}" if advice else cause)
+    return _refusal(alias, diagnosis(alias, problem))
+
+
+def diagnosis(alias: str, problem: object) -> str:
+    """Return the cause of a database error in one line, followed by its remedy if one is known."""
+    cause, advice = _one_line(problem), _for_code(_ADVICE, error_code(problem))
+    if _cannot_connect(alias, problem):
+        # The driver puts the address before the cause, and its own hints on the following lines.
+        cause = str(problem).partition("\n")[0].rpartition("failed: ")[2]
+        cause = cause.removeprefix("FATAL:").strip().replace("Connection", "connection")
+        advice = "Check that PostgreSQL is running at that address."
+        if "password" in cause or "does not exist" in cause:
+            advice = "Correct DATABASE_URL or DATABASES."
+    return f"{cause.rstrip('.')}. {advice}" if advice else cause
 
 
 def read_error(alias: str, problem: object) -> ConfigurationError:

@@ -29,9 +29,7 @@ def prepare_directory(data_dir: Path) -> None:
         with tempfile.TemporaryFile(dir=data_dir):
             pass
     except OSError as error:
-        advice = file_in_the_way(data_dir) or write_advice(
-            error, "Let this user create and write to that directory, or choose another one."
-        )
+        advice = file_in_the_way(data_dir) or write_advice(error, "Make that directory writable.")
         raise ConfigurationError(
             f"GOSSIP_DATA_DIR={data_dir} cannot be written ({error.strerror}). {advice}"
         ) from error

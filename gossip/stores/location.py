@@ -72,15 +72,12 @@ def outdated_sqlite(data_dir: Path, alias: str) -> str | None:
         return None
     if alias == "default":
         return (
-            f"This node's data is in {server}, but DATABASE_URL is not set. Set DATABASE_URL, and"
-            " put its value in single quotes in a shell. To go back to SQLite instead, remove"
-            f" {data_dir / ELSEWHERE_FILE}. The keys, users and other rows on the server won't be"
-            " copied to SQLite."
+            f"This node's data is in {server}, but DATABASE_URL is not set. Set it (in single"
+            f" quotes), or remove {data_dir / ELSEWHERE_FILE} to use SQLite without that data."
         )
     return (
-        f"This node's data is in gossip_entry and the other gossip_* tables of {server}, but"
-        f" DATABASES[{alias!r}] is SQLite. Move the data as described in {MOVE_GUIDE}. If the node"
-        " runs on several machines, keep it on PostgreSQL by passing `node_url` to `separate()`."
+        f"This node's data is in the gossip_* tables of {server}, but DATABASES[{alias!r}] is"
+        f" SQLite. Move the data, or pass `node_url` to `separate()`, as {MOVE_GUIDE} describes."
     )
 
 
@@ -108,9 +105,8 @@ def unused_state(data_dir: Path, *, alias: str = "default") -> str | None:
         return None
     return (
         f"{file} contains keys that are not used, because the node's database is"
-        f" {database_name(alias)}. Move the file to another directory. If you need its keys, pass"
-        " that directory to `manage.py gossip import`. Keep the file, because it may also contain"
-        " users and other tables."
+        f" {database_name(alias)}. Move the file to another directory, and keep it, because it may"
+        " contain users too. `manage.py gossip import` can read the keys from there."
     )
 
 

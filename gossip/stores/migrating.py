@@ -30,7 +30,7 @@ from django.db.migrations.recorder import MigrationRecorder
 
 from gossip.core.errors import ConfigurationError
 from gossip.stores.errors import database_error, explaining_errors
-from gossip.stores.location import MOVE_GUIDE, SHIPPED_APPS, unsupported
+from gossip.stores.location import SHIPPED_APPS, unsupported
 from gossip.utils.log import get_logger
 
 log = get_logger()
@@ -116,21 +116,17 @@ def _migrate(connection: BaseDatabaseWrapper) -> None:
         warn_of_unapplied(unapplied)
         return
     pending = Pending(connection)
-    command = "python manage.py migrate"
-    if alias != DEFAULT_DB_ALIAS:
-        command += f" --database {alias}"
     if not pending.ours and "gossip_node" not in tables:
         # Django records a migration as applied even if a database router has skipped its tables.
         raise database_error(
             alias,
             "it lacks the node's tables, although their migrations are recorded as applied. If you"
-            " removed the `separate()` call from your settings, put it back. That call gives the"
-            " node a database of its own, and the node's keys are still there (see"
-            f" {MOVE_GUIDE}). If instead one of your DATABASE_ROUTERS skipped the tables, make its"
-            " allow_migrate() allow the app `gossip` in this database. Then create the tables by"
-            f" running `{command} --fake gossip zero`, followed by `{command}`.",
+            " removed the `separate()` call from your settings, put it back, because the keys are"
+            " in the node's own database. Otherwise, see docs/operating/troubleshooting.md.",
         )
     if pending.ours and connection.vendor != "sqlite":
+        option = "" if alias == DEFAULT_DB_ALIAS else f" --database {alias}"
+        command = f"python manage.py migrate{option}"
         raise database_error(alias, f"it has unapplied migrations. Run `{command}` first.")
     migrate = partial(call_command, "migrate", database=alias, interactive=False, verbosity=0)
     if pending.ours and not pending.others and router.allow_migrate(alias, "auth"):

@@ -58,27 +58,18 @@ def _created(alias: str) -> object:
 def _state_left_behind(alias: str) -> str | None:
     if same_place(connections[alias].settings_dict, connections["default"].settings_dict):
         return None
-    if not (left := _filled("default", belonging_in=alias)):
+    if not _filled("default", belonging_in=alias):
         return None
-    node = database_name(alias)
-    found = (
-        f"project's `default` database ({database_name()}) still has the node's rows in"
-        f" {_names(left)}"
-    )
-    guide = f'the script under "Drop the node\'s old tables" in {MOVE_GUIDE}'
     if contents().entries and not contents(alias=alias).entries:
         raise ConfigurationError(
-            f"Your settings give the node a separate database ({node}), but that database has no"
-            f" keys, and your {found}. Those rows may be the only copy of the keys, so move them to"
-            f' the separate database by following "Move existing data" in {MOVE_GUIDE}. If you'
-            " moved the keys earlier, or restored `default` from a backup of the node, and other"
-            " nodes have the current keys, this node can download them instead. In that case, back"
-            f" up `default`, and then drop those tables from it with {guide}."
+            f"The node's database ({database_name(alias)}) has no keys, and your project's"
+            f" `default` database ({database_name()}) may have the only copy of them. Follow"
+            f' "Move existing data" in {MOVE_GUIDE}.'
         )
     return (
-        f"Your {found}. The node no longer uses those rows, because it now keeps its data in a"
-        f" separate database ({node}). Check that the running node has all of your keys, and back"
-        f" up `default`. Then drop those tables from `default` with {guide}."
+        f"Your project's `default` database ({database_name()}) still has the node's old tables."
+        " Check that the running node has all of your keys, and back up `default`. Then follow"
+        f' "Drop the node\'s old tables" in {MOVE_GUIDE}.'
     )
 
 

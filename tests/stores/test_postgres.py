@@ -343,6 +343,7 @@ def test_an_unusable_server_is_reported_in_one_line_without_the_password(
     assert line.startswith(f"the database {server}/nowhere cannot be used: ")
     assert "\n" not in line
     assert "p@ss" not in line
+    assert line.count("127.0.0.1") == 1
 
 
 def test_a_server_with_fsync_off_is_logged_as_not_durable(

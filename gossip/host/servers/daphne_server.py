@@ -112,22 +112,24 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
         if address and not is_loopback_address(address) and is_loopback(settings.GOSSIP.host):
             unblocked().write(
                 f"gossipnode: Daphne was told to listen on {address}, which other machines may be"
-                f" able to reach, but HOST is {settings.GOSSIP.host}. Set HOST={address} to accept"
-                " connections from other machines, or change Daphne's -b, -e or --fd option so"
-                " that it listens only on this machine.\n"
+                f" able to reach, but HOST is {settings.GOSSIP.host}. Set HOST={address} to allow"
+                " that, or make Daphne listen on 127.0.0.1.\n"
             )
             self.stop()
 
     def listen_error(self, failure: Any) -> None:
-        """Report Daphne's error, followed by advice if the port is already in use."""
-        super().listen_error(failure)
+        """Explain a port that is in use. On a terminal, this replaces Daphne's own error."""
         cause = failure.value.socketError if failure.check(CannotListenError) else None
-        if isinstance(cause, OSError) and cause.errno == errno.EADDRINUSE:
+        in_use = isinstance(cause, OSError) and cause.errno == errno.EADDRINUSE
+        if in_use:
             unblocked().write(
-                f"gossipnode: Port {failure.value.port} is already in use. If `manage.py rungossip`"
-                " is using it, restart that command as `rungossip --no-web`, so that Daphne can"
-                " serve HTTP. Otherwise, choose another port with Daphne's -p option.\n"
+                f"gossipnode: Port {failure.value.port} is already in use. Stop the program that"
+                " uses it. If that is `rungossip`, restart it with --no-web.\n"
             )
+        if in_use and sys.stderr.isatty():
+            self.stop()
+        else:
+            super().listen_error(failure)
 
     async def handle_reply(self, protocol: Any, message: Message) -> None:
         """Send an ASGI message once the send buffer has room. `websocket.close` doesn't wait."""

@@ -248,21 +248,16 @@ def _listen_advice(number: int, settings: NodeSettings) -> str:
         return "Ports below 1024 usually need root privileges. Set PORT to 1024 or higher."
     if number != errno.EADDRINUSE:
         return (
-            "HOST must be one of this machine's own addresses, or a name that resolves to one. Set"
-            " it to 127.0.0.1 for local connections only, or to 0.0.0.0 to accept connections from"
-            " other machines too."
+            "HOST must be one of this machine's own addresses. Set it to 127.0.0.1, or to 0.0.0.0"
+            " to accept connections from other machines."
         )
     if settings.embedded:
         # Don't end with a period, because it would look like a part of the path.
         return (
-            "If your site uses this port, run `rungossip --no-web` instead. If other machines must"
-            " reach the node, set PORT to a free port, and keep the node's data by setting"
-            f" GOSSIP_DATA_DIR={settings.data_dir}"
+            "If your site uses this port, run `rungossip --no-web` instead. If you change PORT,"
+            f" keep the node's data by setting GOSSIP_DATA_DIR={settings.data_dir}"
         )
-    return (
-        "Stop the program that uses the port, or set PORT to a free port. If that program is this"
-        " node's web server, run `rungossip --no-web` instead."
-    )
+    return "Stop the program that uses the port, or set PORT to a free port."
 
 
 def _in_url(host: str, port: int) -> str:

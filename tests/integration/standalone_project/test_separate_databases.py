@@ -307,7 +307,7 @@ def test_upgrade_from_0_7_moves_project_rows_out_of_node_sqlite_file(tmp_path):
     assert left in shop.manage("migrate")
     type_in(shop, BACK_UP)
     type_in(shop, COPY)
-    assert "still has the node's rows in gossip_entry" in assert_whole(shop)
+    assert "still has the node's old tables" in assert_whole(shop)
     shop.shell(DROP)
     assert "left_behind" not in assert_whole(shop)
 
@@ -326,7 +326,7 @@ def test_upgrade_from_0_7_moves_keys_out_of_project_database(tmp_path, database)
     assert "has no keys" in shop.manage("migrate", "--database", "gossip")
     shop.shell(DROP, status=1)
     type_in(shop, IMPORT)
-    assert "gossip_entry" in assert_whole(shop)
+    assert "still has the node's old tables" in assert_whole(shop)
     shop.shell(DROP)
     # Starting once without the `separate()` call fails, and must not break the next start.
     settings = (file := shop.cwd / SETTINGS).read_text()

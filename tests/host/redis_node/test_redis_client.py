@@ -82,9 +82,9 @@ async def test_client_uses_database_number_from_url(server: Valkey) -> None:
 
 
 async def test_wrong_password_error_does_not_include_password(server: Valkey) -> None:
-    line = await complaint(server.tcp_url.replace("://", "://:wrong@", 1))
+    line = await complaint(server.tcp_url.replace("://", "://:hunter2@", 1))
     assert "wrong password" in line
-    assert "wrong" not in line.replace("WRONGPASS", "")
+    assert "hunter2" not in line
 
 
 async def test_tls_requires_trusted_certificate(server: Valkey, tmp_path: Path) -> None:

@@ -51,8 +51,7 @@ LOST = Explanation(
     "Members are lost",
     "A lost member stopped responding and hasn't returned. It may be down, or it may be"
     " unreachable and have writes that this node is missing.",
-    "Check the member's machine. If the member has stopped, start it again. If it is gone for"
-    " good, remove it with `gossipnode forget` or on the Members page of the admin.",
+    "Start the member again or, if it is gone for good, run `gossipnode forget`.",
 )
 OTHER = Explanation(
     "other",
@@ -65,8 +64,7 @@ REASONS = (
         "admission",
         "Some members are not authenticated",
         "The listed members joined without authenticating, which GOSSIP_ADMISSION=accept allows.",
-        "Give each of these members the cluster key. When none is listed any more, unset"
-        " GOSSIP_ADMISSION so that only authenticated nodes can join.",
+        "Give each of these members the cluster key, and then unset GOSSIP_ADMISSION.",
     ),
     Explanation(
         "admission-files",
@@ -82,15 +80,13 @@ REASONS = (
         "This node could not fetch all of the cluster's data. It serves the keys that it has, and"
         " keeps trying. A key that is missing here may exist on another node, so this node is not"
         " ready.",
-        "Start or repair the peer that has the data. If that peer is gone for good, restart this"
-        " node to continue without it. Any data that only that peer had is then lost.",
+        "Start or repair the peer that has the data.",
     ),
     Explanation(
         "bootstrap",
         "No bootstrap peer is available",
         "This node can't join any of the nodes in GOSSIP_BOOTSTRAP_PEERS.",
-        "Check that those nodes are running and that their URLs are correct. This node keeps"
-        " retrying.",
+        "Start one of those nodes. This node keeps retrying.",
     ),
     Explanation(
         "catching-up",
@@ -106,8 +102,7 @@ REASONS = (
         "This node's TLS certificate, or the CA certificate in GOSSIP_CA_FILE, has expired or"
         " expires soon. This problem is also reported if new certificate files are unusable. In"
         " that case, the node keeps using its previous certificate.",
-        "Renew the certificate, or correct the listed file. The node reloads the files"
-        " automatically.",
+        "Renew or correct the listed file. The node reloads it automatically.",
     ),
     Explanation(
         "clock",
@@ -129,16 +124,14 @@ REASONS = (
         "The data differs between nodes",
         "This node's data has differed from the listed peers' data for several minutes. Clients"
         " may read different values from different nodes.",
-        "Check the health of those peers. Also check “Refused input” on the Counters page of this"
-        " node and of each listed peer.",
+        "Look for `input_refused` warnings in the logs of this node and of those peers.",
     ),
     Explanation(
         "fetch",
         "A legacy node's data can't be fetched",
         "This node can't download the data of a legacy (TypeScript) node. Writes made on that node"
         " may be missing here.",
-        "Check that the HTTP URL that the legacy node announces is reachable from this machine,"
-        " and that the legacy node's data isn't too large to download.",
+        "Check that the legacy node's HTTP API is reachable from this machine.",
     ),
     Explanation(
         "future",
@@ -154,17 +147,14 @@ REASONS = (
         "identity",
         "Another node has the same ID",
         "Another node is using this node's ID, for example because a data directory was copied.",
-        "Stop one of the two nodes, and give it a new, empty data directory. If you set NODE_ID,"
-        " change that too. Keep the old directory, because it may contain admin users and your own"
-        " tables.",
+        "Give one of the two nodes another NODE_ID or, if that isn't set, an empty data"
+        " directory. Keep the old directory, which may contain admin users and your own tables.",
     ),
     Explanation(
         "journal",
         "This node cannot write to its database",
         "Writes are rejected because they can't be saved to disk. Reads continue to work.",
-        "Check whether the disk that contains GOSSIP_DATA_DIR is full, faulty or frozen, and"
-        " whether the node has permission to write there. If you use DATABASE_URL, check that the"
-        " database server responds.",
+        "Check that the database is reachable, and that its disk isn't full.",
     ),
     Explanation(
         "legacy-state",
@@ -173,9 +163,7 @@ REASONS = (
         " quota and could run out of memory, so the listed nodes receive no new keys. They receive"
         " only updates and deletions of the keys that they already have, so they can't replace"
         " this node.",
-        "Delete large values, or raise GOSSIP_LEGACY_MAX_STATE_BYTES on all nodes if the legacy"
-        " nodes have enough memory. They then receive the missing keys. Deleted and expired keys"
-        " count towards the limit too, because legacy nodes never discard them.",
+        "Delete large values, or raise that limit if the legacy nodes have enough memory.",
     ),
     LOST,
     Explanation(
@@ -200,18 +188,14 @@ REASONS = (
         "The data uses at least 80% of the quota, GOSSIP_MAX_STATE_BYTES. At 100%, writes that add"
         " data fail with HTTP 507, but reads and deletes continue to work. At 150%, this node also"
         " rejects updates from its peers.",
-        "Stop the client that is filling the quota and delete keys that you no longer need, or"
-        " raise GOSSIP_MAX_STATE_BYTES on all nodes if they have enough memory. Tombstones"
-        " (records of deleted keys) have a separate allowance of half the quota, and are removed"
-        " after GOSSIP_TOMBSTONE_GRACE.",
+        "Delete keys that you no longer need, or raise GOSSIP_MAX_STATE_BYTES on all nodes.",
     ),
     Explanation(
         "redis",
         "Redis isn't working",
         "Reads and writes continue to work, but a standby worker can't take over, and Channels"
         " consumers may miss messages.",
-        "Check that Redis is running, and has free memory and disk space. The worker's log shows"
-        " the error in the event `lease_failing`.",
+        "Check that Redis is running and isn't full.",
     ),
     Explanation(
         "refused",
@@ -219,10 +203,7 @@ REASONS = (
         "This node is new, and a bootstrap peer responds, but the two can't connect. Either one"
         " rejects the other, or the peer redirects to a URL that doesn't work from here. This node"
         " is not ready, and doesn't start a second cluster.",
-        "Check that this node has the same cluster key and cluster name as the peer, and that its"
-        " ID is unique. If a redirect failed, correct GOSSIP_PUBLIC_URL on the peer. On Kubernetes,"
-        " set publishNotReadyAddresses on the Service that gives the pods their names. The logs of"
-        " the two nodes show the cause.",
+        "Give this node the same cluster key and cluster name as the peer.",
     ),
     Explanation(
         "shared-url",
@@ -230,8 +211,7 @@ REASONS = (
         "The listed members announce the same GOSSIP_PUBLIC_URL as this node, for example because"
         " a node's settings were copied to another machine. Other nodes can't choose which of them"
         " they reach at that URL.",
-        "Set GOSSIP_PUBLIC_URL on each node to that node's own address, or to “none” if other"
-        " nodes can't connect to it. Then restart the nodes that you changed.",
+        "Set GOSSIP_PUBLIC_URL on each node to that node's own address, and restart it.",
     ),
     Explanation(
         "slow",
@@ -239,8 +219,7 @@ REASONS = (
         "The listed members receive application messages more slowly than this node sends them."
         " They may receive messages late or miss some, and a message addressed to one of them may"
         " be rejected. Other members aren't delayed.",
-        "Check the network and load of those members. If all peers are listed, check this node's"
-        " network and load instead. You can also broadcast fewer messages.",
+        "Check the network and load of those members.",
     ),
     Explanation(
         "settings",
@@ -289,16 +268,14 @@ REASONS = (
         "Some members are unreachable",
         "This node can't connect to the listed members, although other nodes are connected to"
         " them.",
-        "Check for a firewall between this machine and those members. Also check that each"
-        " member's GOSSIP_PUBLIC_URL is its own address.",
+        "Check for a firewall between this machine and those members.",
     ),
     Explanation(
         "worker",
         "The worker isn't responding",
         "The worker, which is the process that runs this node, doesn't respond. Writes fail, and"
         " reads may return old values.",
-        "If you run a standby worker, it takes over within seconds. Otherwise, start a worker. If"
-        " you use Redis, check that it is running.",
+        "Start `python manage.py rungossip`, unless a standby worker is taking over.",
     ),
     OTHER,
 )

@@ -161,9 +161,8 @@ class Holdings:
         if peers and self._too_large:
             names, limit = abbreviate(peers), self._context.config.legacy_state_bytes
             yield Problem.LEGACY_STATE.report(
-                f"The data is larger than GOSSIP_LEGACY_MAX_STATE_BYTES ({limit:,} bytes), so new"
-                f" keys aren't sent to these legacy nodes: {names}. Delete large values, or raise"
-                " that setting if the legacy nodes have enough memory.",
+                f"The data exceeds GOSSIP_LEGACY_MAX_STATE_BYTES ({limit:,} bytes), so new keys"
+                f" aren't sent to these legacy nodes: {names}. Delete large values.",
                 for_readiness=(
                     f"{names}: no new keys go there, since the state takes more than"
                     f" GOSSIP_LEGACY_MAX_STATE_BYTES ({limit})"

@@ -42,8 +42,9 @@ from math import inf
 import msgspec
 
 from gossip.core.abbreviation import abbreviate
+from gossip.core.bounded import BoundedDict
 from gossip.core.context import CloseCode, Context
-from gossip.core.effects import NoticeKind
+from gossip.core.effects import Notice, NoticeKind
 from gossip.core.errors import EntryFault
 from gossip.core.events import LinkId
 from gossip.core.health import Problem, Report
@@ -58,7 +59,7 @@ from gossip.core.members.admission_rules import (
     Rules,
 )
 from gossip.core.members.dial_failures import SAME_KEY
-from gossip.core.members.dial_scheduler import DialScheduler
+from gossip.core.members.dial_scheduler import MAX_BACKOFF, DialScheduler
 from gossip.core.members.member import read_row
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.reconnect import Reconnector
@@ -74,6 +75,8 @@ PROOF_TIMEOUT = 5.0
 authenticate again after we removed its cluster key."""
 LOG_INTERVAL = 10.0
 """The minimum number of seconds between two log messages about refused peers."""
+_MAX_REFUSALS = 100
+"""How many distinct log messages about refused peers to remember."""
 _NONCE_SIZE = 32
 _JOINS_AGAIN = "again-"
 """A dialer starts its nonce with this prefix if it will repeat its `join` after authenticating.
@@ -102,6 +105,8 @@ class AdmissionControl:
         self._key = key
         self._handshakes: dict[LinkId, Handshake] = {}
         self._logged_at = -inf
+        self._refusals = BoundedDict[str, float](_MAX_REFUSALS)
+        """The monotonic time at which each message about a refused peer was last logged."""
         self._changed_at = -inf
         self.on_authenticated: Callable[[Link, Join | None], None] = lambda *_: None
         """Called when the authentication handshake on a connection has ended.
@@ -403,7 +408,11 @@ class AdmissionControl:
         name = ""
         if isinstance(who, PeerRecord):
             name, who = who.name, who.node_id
-        context.notice(NoticeKind.NOT_ADMITTED, who or link.dialed or "a stranger", detail, name)
+        # A rejected peer keeps trying, but a terminal should show its rejection only once.
+        repeated = self._logged_at - self._refusals.get(detail, -inf) < 2 * MAX_BACKOFF
+        self._refusals[detail] = self._logged_at
+        kind, subject = NoticeKind.NOT_ADMITTED, who or link.dialed or "a stranger"
+        context.emit(Notice(kind, subject, detail, name, caused_by=kind if repeated else None))
 
     def _describe(self, link: Link, who: PeerRecord | str) -> str:
         """Return a peer's name and address for the log, as far as they are known."""
@@ -509,7 +518,7 @@ class AdmissionControl:
         if 0 < len(clear) < len(links):
             yield Problem.UNENCRYPTED.report(
                 f"Traffic to and from {abbreviate(clear, self._table.called)} isn't encrypted."
-                " Upgrade gossipnode and set the cluster key there, or connect with wss://.",
+                " Upgrade gossipnode there, and set the cluster key.",
                 for_readiness=f"the links to {len(clear)} peers: {', '.join(clear[:3])}",
             )
 

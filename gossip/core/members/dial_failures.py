@@ -13,6 +13,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from gossip.core.context import CloseCode
+from gossip.core.wire import addresses
 
 OURSELVES: Final = "this node itself answers there"
 """The cause for a URL that leads back to this node."""
@@ -35,13 +36,15 @@ CLOSE_REASONS: Final = {
 """The causes for an outgoing connection that closes before a `join`, by close code."""
 
 SAME_KEY: Final = (
-    "If the nodes belong together, give both the same cluster key (GOSSIP_CLUSTER_KEYS_FILE) and"
-    " the same cluster name (GOSSIP_CLUSTER)."
+    "Give both nodes the same key (GOSSIP_CLUSTER_KEYS_FILE) and cluster name (GOSSIP_CLUSTER)."
 )
-NEW_ID: Final = (
-    "Give one of the two nodes a different NODE_ID or, if that variable isn't set, a new and empty"
-    " data directory."
+NEW_ID: Final = "Give one node another NODE_ID or, if that isn't set, an empty data directory."
+
+ABSENT: Final = re.compile(
+    "^(connection refused$|no answer|it is not ready)|before a join|connection reset|no route"
+    "|unreachable|timed out|name or service|name resolution|HTTP 50[234]"
 )
+"""Matches the causes that are expected while a peer is stopping or has stopped."""
 
 _PATH: Final = "/ws"
 _STATUS: Final = re.compile(
@@ -56,29 +59,18 @@ _ADVICE: Final = {
     f"^{REDIRECTED}": "Correct GOSSIP_PUBLIC_URL on that peer, so that it works from this machine.",
     f"^{URL_TAKEN}": "Set GOSSIP_PUBLIC_URL on each node to that node's own address.",
     f"^{OURSELVES}": "Correct the URL, unless its host name also leads to other nodes.",
-    f"^{UNPROVEN}": f"This node rejected the peer. {SAME_KEY}",
+    f"^{UNPROVEN}": SAME_KEY,
     f"^{CLOSE_REASONS[CloseCode.NOT_ADMITTED]}": SAME_KEY,
     f"^{CLOSE_REASONS[CloseCode.OWN_ID]}": NEW_ID,
-    f"^{CLOSE_REASONS[CloseCode.SILENT]}": (
-        "The server isn't a gossipnode node, or is overloaded. Check the address, the peer's load"
-        " and the network's MTU."
-    ),
+    f"^{CLOSE_REASONS[CloseCode.SILENT]}": "Check that the server there is a gossipnode node.",
     f"^{CLOSE_REASONS[CloseCode.TOO_MANY]}": "If this continues, check the load on both nodes.",
     f"^{CLOSE_REASONS[CloseCode.ELSEWHERE]}": "This node tries the peer's public URL instead.",
-    f"^{CLOSE_REASONS[1013]}": (
-        "The peer's server responds, but its node isn't running. If this continues, check the"
-        " peer's log."
-    ),
-    "HTTP 3.. to |while reading HTTP status line": (
-        "The peer may expect TLS. If it does, use wss:// in its URL. Otherwise, check the address."
-    ),
+    f"^{CLOSE_REASONS[1013]}": "If this continues, check that the peer's worker is running.",
+    "HTTP 3.. to |while reading HTTP status line": "If the peer uses TLS, use wss:// in its URL.",
     "^TLS: (wrong version number|record layer failure)": (
         "The peer doesn't use TLS. Use ws:// in its URL."
     ),
-    "GOSSIP_CA_FILE": (
-        "This node doesn't trust the peer's certificate. Set GOSSIP_CA_FILE to the certificate of"
-        " the authority that signed it."
-    ),
+    "GOSSIP_CA_FILE": "Set GOSSIP_CA_FILE to the certificate of the peer's certificate authority.",
     "mismatch, certificate is not valid for": (
         "Use a host name that the peer's certificate lists, or give the peer a new certificate."
     ),
@@ -91,11 +83,7 @@ _ADVICE: Final = {
     "^TLS: |certificate|CA cert": "Check the peer's certificate and its TLS settings.",
     "GOSSIP_DIAL_(ALLOW|DENY)": "Change that setting if this node should connect to the address.",
     r"forbidden \(": "Nodes never connect to this kind of address. Use the peer's own address.",
-    "connection refused": (
-        "Nothing is listening at that address. Start the peer, or correct the host and port in"
-        " GOSSIP_BOOTSTRAP_PEERS. A peer on another machine must also set HOST, because by default"
-        " a node listens only on 127.0.0.1."
-    ),
+    "connection refused": "Start the peer, which is listed in GOSSIP_BOOTSTRAP_PEERS.",
     "^no answer|no route to host|unreachable|timed out": (
         "Check that the peer's machine is up, and that no firewall blocks the port."
     ),
@@ -112,7 +100,15 @@ def explain_failure(url: str, cause: str) -> str:
         return _explain_status(url, f"HTTP {status[1]}")
     found = (advice for pattern, advice in _ADVICE.items() if re.search(pattern, cause))
     advice = next(found, "Check the URL and the peer's log.")
+    if cause == "connection refused" and not addresses.names_loopback(url):
+        advice = "Start the peer with HOST set, because by default it listens only on 127.0.0.1."
     return f"Can't join {url} ({cause.removesuffix('.')}). {advice}"
+
+
+def summarize(explanations: list[str]) -> str:
+    """Return the first of several URLs' explanations, and say how many URLs fail."""
+    first, *others = explanations
+    return f"{first} In all, {len(explanations)} peers can't be joined." if others else first
 
 
 def _explain_status(url: str, status: str) -> str:

@@ -24,9 +24,15 @@ import msgspec
 
 from gossip.core.bounded import BoundedDict
 from gossip.core.context import Context
-from gossip.core.effects import Dial, ForgetPeer, NoticeKind
+from gossip.core.effects import Dial, ForgetPeer, Notice, NoticeKind
 from gossip.core.links import SETTLED
-from gossip.core.members.dial_failures import OURSELVES, URL_TAKEN, explain_failure
+from gossip.core.members.dial_failures import (
+    ABSENT,
+    OURSELVES,
+    UNPROVEN,
+    URL_TAKEN,
+    explain_failure,
+)
 from gossip.core.members.member import Member
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.record import PeerRecord
@@ -38,6 +44,8 @@ MAX_BACKOFF = 300.0
 """The longest exponential backoff for an address, in seconds, whatever the cluster size."""
 _MAX_CAUSES = 8
 """How many distinct failure causes to remember per URL, so that each is logged only once."""
+_LEAVING_TRIES = 2
+"""How many failures after a peer has left are attributed to its shutdown, whatever their cause."""
 _STORED_TRIES = 5
 """How many times to try an address that was stored before a restart. The retries take a few
 seconds, which lets nodes that start at the same time find each other."""
@@ -68,8 +76,12 @@ class DialTarget(msgspec.Struct, kw_only=True):
     node_id: str | None
     """The ID of the node that joined at this URL, or that we expect to find there."""
     failures: int = 0
-    causes: list[str] = []
-    """The distinct reasons why attempts failed, with the most recent last."""
+    cause: str = ""
+    """Why the last attempt failed."""
+    explanations: list[str] = []
+    """The distinct explanations of the failures, with the most recent last."""
+    left: bool = False
+    """Whether the node that joined here has left. This outlasts its row in the member table."""
     visits: int = 0
     """How many times we have joined a node at this URL, or found that we were still connected to
     it, since this node caught up on the data.
@@ -316,10 +328,24 @@ class DialScheduler:
         target = self._targets.get(url)
         if target is None:
             return
-        if target.kind is AddressSource.BOOTSTRAP and cause not in target.causes and not reported:
-            detail = f"{explain_failure(url, cause)} This node keeps retrying."
-            self._context.notice(NoticeKind.BOOTSTRAP_SILENT, url, detail)
-        target.causes = [*(held for held in target.causes if held != cause), cause][-_MAX_CAUSES:]
+        member, absent = self._table.get(target.node_id or ""), ABSENT.search(cause)
+        target.left = target.left if member is None else member.record.left is not None
+        detail = f"{explain_failure(url, cause)} This node keeps retrying."
+        caused_by = NoticeKind.NOT_ADMITTED if cause == UNPROVEN else None
+        if target.left and (absent or target.failures <= _LEAVING_TRIES):
+            detail = f"The bootstrap peer {url} has left. This node keeps trying until it returns."
+        elif member is not None and absent and not self._links.linked(member.record.node_id):
+            caused_by = NoticeKind.PEER_SUSPECTED
+        others = [held for held in target.explanations if held != detail]
+        if (
+            target.kind is AddressSource.BOOTSTRAP
+            and others == target.explanations
+            and not reported
+        ):
+            self._context.emit(
+                Notice(NoticeKind.BOOTSTRAP_SILENT, url, detail, caused_by=caused_by)
+            )
+        target.cause, target.explanations = cause, [*others, detail][-_MAX_CAUSES:]
 
     def joined(self, url: str, node_id: str) -> None:
         """Record that a node joined at a URL.
@@ -338,7 +364,7 @@ class DialScheduler:
         if target.kind is not AddressSource.BOOTSTRAP:
             del self._targets[url]
             return
-        target.node_id, target.failures, target.causes = node_id, 0, []
+        target.node_id, target.failures, target.explanations, target.left = node_id, 0, [], False
         wait = backoff(self._config.dial_backoff_max, target.visits, MAX_BACKOFF)
         wait *= self._context.rng.uniform(0.5, 1.0)
         if self._table.sparse:
@@ -425,10 +451,10 @@ class DialScheduler:
         linked = {addresses.node_place(url) for url in public if url is not None}
         return [url for url in urls if addresses.node_place(url) not in linked]
 
-    def failing_bootstrap(self) -> list[tuple[str, str]]:
-        """The bootstrap URLs whose last dial failed, each with the cause."""
+    def failing_bootstrap(self) -> list[tuple[str, DialTarget]]:
+        """The bootstrap URLs whose last dial failed, each with its results."""
         return [
-            (url, target.causes[-1])
+            (url, target)
             for url, target in self._targets.items()
             if target.kind is AddressSource.BOOTSTRAP and target.failures
         ]

@@ -13,6 +13,7 @@ from gossip.core.effects import NoticeKind
 from gossip.core.events import DialFailed
 from gossip.core.health import Problem, Report
 from gossip.core.links import SETTLED, Link
+from gossip.core.members import dial_failures
 from gossip.core.members.dial_failures import CLOSE_REASONS, OURSELVES, UNPROVEN, explain_failure
 from gossip.core.members.dial_scheduler import MAX_BACKOFF, DialScheduler, backoff
 from gossip.core.members.member import Member, Observation, Status
@@ -294,15 +295,15 @@ class Reconnector:
         silent = self._dials.failing_bootstrap()
         urls = sorted({each.url for each in self._table.unreachable() if each.url})
         if silent and not self._links.best():
-            named = ", ".join(f"{url} ({cause})" for url, cause in silent[:3])
+            named = ", ".join(f"{url} ({target.cause})" for url, target in silent[:3])
             yield Problem.BOOTSTRAP.report(
-                " ".join(explain_failure(url, cause) for url, cause in silent[:3]),
+                dial_failures.summarize([target.explanations[-1] for _, target in silent]),
                 for_readiness=f"nobody to join at {named}",
             )
         elif urls:
             yield Problem.UNREACHABLE.report(
                 f"This node can't connect to {abbreviate(urls, str)}, although other nodes can."
-                " Check the firewall, and GOSSIP_PUBLIC_URL there.",
+                " Check that no firewall blocks the connection.",
                 for_readiness=f"{', '.join(urls[:3])}: members that others see",
             )
         if (address := self._table.own.conflicting_address) is not None:

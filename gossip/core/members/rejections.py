@@ -11,8 +11,7 @@ _TAMPERING: Final = (
 )
 
 NO_KEY: Final = (
-    "it has no cluster key. Set GOSSIP_CLUSTER_KEYS_FILE there to a copy of this node's key file,"
-    " and make sure that GOSSIP_ADMISSION isn't off."
+    "it has no cluster key. Set GOSSIP_CLUSTER_KEYS_FILE there to a copy of this node's key file."
 )
 OTHER_KEY: Final = (
     "it has no cluster key that this node accepts. Copy the same key file"
@@ -24,7 +23,7 @@ UNAUTHENTICATED: Final = (
 )
 WANTS_AUTHENTICATION: Final = (
     "it requires authentication, which is off on this node. Set GOSSIP_CLUSTER_KEYS_FILE here to a"
-    " copy of that node's key file, and make sure that GOSSIP_ADMISSION isn't off."
+    " copy of that node's key file."
 )
 UNLISTED: Final = (
     "it is not in the members file. If it belongs to the cluster, add its ID and public key to"

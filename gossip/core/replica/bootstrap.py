@@ -43,12 +43,12 @@ from hashlib import sha256
 
 import msgspec
 
-from gossip.core.abbreviation import MAX_NAMES, abbreviate
+from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
 from gossip.core.durations import describe_duration
 from gossip.core.effects import NoticeKind
 from gossip.core.health import Problem, Report
-from gossip.core.members.dial_failures import explain_failure
+from gossip.core.members.dial_failures import explain_failure, summarize
 from gossip.core.members.dial_scheduler import DialScheduler
 from gossip.core.members.member import Status
 from gossip.core.members.member_table import MemberTable
@@ -185,10 +185,11 @@ class Bootstrap:
         elif self._context.phase is Phase.PROVISIONAL:
             silent = abbreviate(self._dials.silent_bootstrap(), str)
             awaited = silent or "another node's bootstrap peer"
+            if self._dials.failing_bootstrap() and not self._context.links.best():
+                awaited = "a bootstrap peer"  # The reason `bootstrap` gives the URL.
             yield self._waiting(
                 Problem.PROVISIONAL,
-                f"This node is new, and hasn't reached {awaited}, which may have the cluster's"
-                " data.",
+                f"This node is new, and isn't ready until it reaches {awaited}.",
                 for_readiness=f"{silent or 'a node that a peer waits for'} may have the state",
             )
         elif self._met_cluster:
@@ -212,12 +213,12 @@ class Bootstrap:
             # us.
             found = "Another node is running and may have data"
             brief = "another node is running and may have data"
-        why = " ".join(explain_failure(url, cause) for url, cause in refusals[:MAX_NAMES])
-        why = why or "One of this node's peers can't join that node. Check the peers' health."
+        unknown = "One of this node's peers can't join that node. Check the peers' health."
+        why = summarize([explain_failure(url, cause) for url, cause in refusals] or [unknown])
         failures = [f"{url} ({cause})" for url, cause in refusals]
         where = abbreviate(failures, str) or "a peer's bootstrap peer"
         return Problem.REFUSED.report(
-            f"{found}, so this node won't start a new cluster. {why}",
+            f"{found}, so this node waits. {why}",
             for_readiness=f"{brief}, but this node cannot join it: {where}",
         )
 

@@ -169,6 +169,14 @@ def test_cluster_key_mismatch_is_logged_by_both_nodes() -> None:
     ]
 
 
+def test_repeated_rejection_is_logged_as_repetition() -> None:
+    subject, effects = node(ACCEPTOR, rules()), []
+    for link in (1, 2):
+        effects += subject.joined(link, "x") + subject.wait(11.0)
+    logged = [effect for effect in effects if isinstance(effect, Notice)]
+    assert [notice.caused_by for notice in logged] == [None, "not_admitted"]
+
+
 def test_nodes_with_and_without_cluster_name_can_join_if_authentication_is_off() -> None:
     assert Meeting(Rules(cluster="a"), NOBODY).together
     assert Meeting(NOBODY, Rules(cluster="a")).together

@@ -33,6 +33,11 @@ def test_explanation_includes_url_cause_and_advice(cause, advice):
     assert advice in explanation
 
 
+@pytest.mark.parametrize(("host", "remote"), [("localhost", False), ("peer.example", True)])
+def test_refused_connection_mentions_host_only_for_other_machine(host, remote):
+    assert ("HOST" in explain_failure(f"ws://{host}:3001/ws", "connection refused")) == remote
+
+
 @pytest.mark.parametrize("cause", [cause for code, cause in CLOSE_REASONS.items() if code])
 def test_each_close_code_has_specific_advice(cause):
     assert "Check the URL and the peer's log." not in explain_failure(URL, cause)

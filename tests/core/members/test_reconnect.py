@@ -296,7 +296,7 @@ def test_health_and_log_report_why_bootstrap_peer_failed() -> None:
     failure = DialFailed(BOOTSTRAP, refused=True, detail="connection refused")
     assert notices(subject.handle(failure)) == [(NoticeKind.BOOTSTRAP_SILENT, BOOTSTRAP)]
     [reason] = subject.node.overview(subject.now).reasons
-    assert reason.startswith(f"bootstrap: Can't join {BOOTSTRAP} (connection refused). Nothing is")
+    assert reason.startswith(f"bootstrap: Can't join {BOOTSTRAP} (connection refused). Start")
     assert subject.readiness_reasons() == (
         f"bootstrap: nobody to join at {BOOTSTRAP} (connection refused)",
     )
@@ -388,6 +388,50 @@ def test_retry_rate_for_failing_bootstrap_peer_decreases_with_cluster_size(
             tries += 1
         dialing = BOOTSTRAP in dials(subject.wait(1.0))
     assert least <= tries <= most
+
+
+def bootstrap_notices(subject: Subject, *causes: str) -> list[Notice]:
+    failures = [DialFailed(BOOTSTRAP, refused=False, detail=cause) for cause in causes]
+    logged = [it for each in failures for it in subject.handle(each) if isinstance(it, Notice)]
+    return [it for it in logged if it.kind is NoticeKind.BOOTSTRAP_SILENT]
+
+
+def joined_to_bootstrap_peer() -> Subject:
+    subject = bootstrapped()
+    subject.reach(1, BOOTSTRAP)
+    subject.receive(1, join("x"))
+    return subject
+
+
+def test_bootstrap_peer_that_left_is_reported_once_until_it_fails_differently() -> None:
+    subject = joined_to_bootstrap_peer()
+    deliver_rows(subject, row(later("x", left=WALL + GONE)))
+    subject.lose(1, 1000)
+    [notice] = bootstrap_notices(subject, "broken pipe", *["connection refused"] * 3)
+    assert "has left" in notice.detail
+    subject.wait(3600.0)
+    assert subject.statuses() == {}
+    assert bootstrap_notices(subject, "connection refused") == []
+    assert f"bootstrap: {notice.detail}" in subject.reasons()
+    [notice] = bootstrap_notices(subject, "TLS: wrong version number")
+    assert "Use ws://" in notice.detail
+
+
+def test_crashed_bootstrap_peer_is_attributed_to_suspicion_unless_cause_is_specific() -> None:
+    subject = joined_to_bootstrap_peer()
+    subject.lose(1)
+    logged = bootstrap_notices(subject, "connection refused", "TLS: wrong version number")
+    assert [notice.caused_by for notice in logged] == [NoticeKind.PEER_SUSPECTED, None]
+
+
+def test_health_gives_one_remedy_for_several_failing_bootstrap_peers() -> None:
+    urls = tuple(map(endpoint, names(3)))
+    subject = Subject(bootstrap=urls)
+    for url in urls:
+        subject.handle(DialFailed(url, refused=True))
+    [reason] = subject.node.overview(subject.now).reasons
+    assert reason.count("Start the peer") == 1
+    assert "3 peers" in reason
 
 
 def test_log_includes_error_detail_of_failed_bootstrap_dial() -> None:

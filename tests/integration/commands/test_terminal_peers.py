@@ -1,0 +1,52 @@
+"""A trouble between two real nodes causes one warning on each node's terminal."""
+
+import re
+import signal
+import time
+
+import pytest
+
+from gossip.host.announcing import HEALTH_POLL
+from tests.support.node_process import NodeProcess
+from tests.support.ports import free_ports
+from tests.support.terminal import OnTerminal
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.full
+
+
+def on_terminal(node):
+    return OnTerminal(node.command(), env=node.environment())
+
+
+def warnings(terminal):
+    return re.findall(r"(?m)^[\d:]+ (?:WARNING|ERROR) .*", terminal.text)
+
+
+def wait_for_reason(node, words):
+    """Wait for a health reason, and then give the terminal time to show it."""
+    eventually(lambda: words in node.client.get("/gossip/health").body.decode())
+    time.sleep(4 * HEALTH_POLL)
+
+
+@pytest.fixture
+def nodes(tmp_path):
+    first, second = (NodeProcess(port, tmp_path / str(port)) for port in free_ports(2))
+    second.settings = {"GOSSIP_BOOTSTRAP_PEERS": first.url}
+    return first, second
+
+
+def test_bootstrap_peer_that_leaves_causes_one_warning(nodes):
+    first, second = nodes
+    with on_terminal(first) as leaving:
+        leaving.wait_for("Ready.")
+        with on_terminal(second) as terminal:
+            terminal.wait_for("Ready.")
+            leaving.stop(signal.SIGINT, timeout=60)
+            wait_for_reason(second, "has left")
+            with first:
+                eventually(lambda: terminal.text.count(" joined.") == 2)
+                [warning] = warnings(terminal)
+    assert "has left" in warning
+    assert "keeps trying" in warning
+    assert not re.search("[Cc]orrect|URL", terminal.text)

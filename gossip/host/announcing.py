@@ -33,9 +33,10 @@ _NOT_SHOWN: Final = {Problem.STARTING, Problem.STOPPING, Problem.OFFLINE, Proble
 _UNJOINED: Final = {Problem.BOOTSTRAP, Problem.REFUSED}
 _JOINING: Final = {*_UNJOINED, Problem.CATCHING_UP, Problem.PROVISIONAL, Problem.BEHIND}
 """The stages of one trouble, which is resolved only when none of them is left."""
+_WHY_UNJOINED: Final = {"bootstrap_silent", "not_admitted", "id_taken", "peer_suspected"}
 _EVENTS: Final[dict[str, tuple[set[str], set[str]]]] = {
     **dict.fromkeys(_JOINING, (set(), {"ready"})),
-    **dict.fromkeys(_UNJOINED, ({"bootstrap_silent", "not_admitted"}, {"ready", "peer_joined"})),
+    **dict.fromkeys(_UNJOINED, (_WHY_UNJOINED, {"ready", "peer_joined"})),
     Problem.ADMISSION_FILES: (set(), {"rules_changed"}),
     Problem.CERTIFICATE: ({"tls_problem"}, {"tls_reloaded"}),
     Problem.CLOCK: ({"clock_differs"}, set()),

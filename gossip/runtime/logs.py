@@ -61,6 +61,8 @@ def log_notice(notice: Notice) -> None:
     """Log a notice from the core, as a warning if an operator may have to act."""
     named = {"name": notice.name} if notice.name else {}
     fields = {"subject": notice.subject, **named, "detail": notice.detail}
+    if notice.caused_by:
+        fields["caused_by"] = notice.caused_by.value
     if notice.kind in _WARNINGS:
         _log.warning(notice.kind.value, **fields)
     else:

@@ -78,6 +78,7 @@ SENTENCES: Final = {
     "view_recovered": "The summary of the cluster in Redis can be used again.",
     # Storage
     "row_damaged": "Key {key}: {detail}",
+    "journal_failing": "{detail}",
     "journal_recovered": "The node can write to its database again.",
     # Clients
     "request": "{method} {path} {status}",

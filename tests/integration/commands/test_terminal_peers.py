@@ -7,6 +7,7 @@ import time
 import pytest
 
 from gossip.host.announcing import HEALTH_POLL
+from tests.support.cluster import with_key
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
 from tests.support.terminal import OnTerminal
@@ -50,3 +51,18 @@ def test_bootstrap_peer_that_leaves_causes_one_warning(nodes):
     assert "has left" in warning
     assert "keeps trying" in warning
     assert not re.search("[Cc]orrect|URL", terminal.text)
+
+
+def test_wrong_cluster_key_causes_one_warning_on_each_node(nodes, tmp_path_factory):
+    for node in nodes:
+        node.settings = {**node.settings, **with_key(tmp_path_factory.mktemp("key"))}
+    first, second = nodes
+    with on_terminal(first) as accepting:
+        accepting.wait_for("Ready.")
+        with on_terminal(second) as dialing:
+            dialing.wait_for("[not_admitted]")
+            accepting.wait_for("[not_admitted]")
+            wait_for_reason(second, "refused:")
+            for terminal in (accepting, dialing):
+                [warning] = warnings(terminal)
+                assert "GOSSIP_CLUSTER_KEYS_FILE" in warning

@@ -49,6 +49,8 @@ def encryption(members: list[MemberView]) -> dict[str, int]:
 
 def completeness(now: Overview) -> str:
     """Return a short description of whether this node has all of the cluster's data."""
+    if Problem.WORKER in now.problems:
+        return "may be out of date"
     for problem in (Problem.REFUSED, Problem.PROVISIONAL, Problem.CATCHING_UP, Problem.BEHIND):
         if problem in now.problems:
             return problem.replace("-", " ")
@@ -59,18 +61,15 @@ def completeness(now: Overview) -> str:
 
 def configuration() -> list[Fact]:
     node = settings.GOSSIP
-    copies = {1: "this node", "all": "all nodes"}.get(node.copies, f"{node.copies} nodes")
+    copies = "this node has" if node.copies == 1 else f"{node.copies} nodes have"
     return [
         Fact("Gossip interval", f"{node.interval:,} ms", "GOSSIP_INTERVAL"),
         Fact("Fanout", f"{node.fanout} per round", "GOSSIP_FANOUT"),
-        Fact("Copies", f"on the disk of {copies}", "GOSSIP_COPIES"),
+        Fact("A write succeeds", f"once {copies} saved it", "GOSSIP_COPIES"),
         Fact("First start", _first_start(), "GOSSIP_FOUND_AFTER"),
-        Fact("Who may join", texts.ADMISSION[node.admission], "GOSSIP_ADMISSION"),
-        Fact(
-            "HTTP access", "this machine only" if node.local_http else "open", "GOSSIP_HTTP_ACCESS"
-        ),
-        Fact("Reading", "needs a token" if node.reads_need_token else "open", "GOSSIP_READ_ACCESS"),
-        Fact("Writing", _writing(), "GOSSIP_API_TOKENS"),
+        Fact("Who can join", texts.ADMISSION[node.admission], "GOSSIP_ADMISSION"),
+        _readers(),
+        Fact("Who can write", _writers(), "GOSSIP_API_TOKENS"),
     ]
 
 
@@ -84,12 +83,25 @@ def _first_start() -> str:
     return f"joins, or bootstraps after {timeout}"
 
 
-def _writing() -> str:
+def _readers() -> Fact:
+    node = settings.GOSSIP
+    if node.reads_need_token:
+        return Fact("Who can read", _token_holders(), "GOSSIP_READ_ACCESS")
+    if node.local_http:
+        return Fact("Who can read", "anyone on this machine", "GOSSIP_HTTP_ACCESS")
+    return Fact("Who can read", "anyone who can connect", "GOSSIP_READ_ACCESS")
+
+
+def _writers() -> str:
     node = settings.GOSSIP
     if node.api_tokens or node.tokens_file:
-        return "needs a token"
+        return _token_holders()
     local = not node.has_tokens and (node.local_http or node.bound_to_loopback)
-    return "this machine only" if local else "off: no token is set"
+    return "anyone on this machine" if local else "nobody, until you set GOSSIP_API_TOKENS"
+
+
+def _token_holders() -> str:
+    return f"anyone {'on this machine ' if settings.GOSSIP.local_http else ''}with a token"
 
 
 def counters(now: Overview, watching: int) -> dict[str, list[CounterRow]]:

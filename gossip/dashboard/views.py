@@ -243,6 +243,7 @@ def _context(seen: Snapshot) -> dict[str, Any]:
         "details": [reason for reason, word in reasons if word == head.word != texts.LOST],
         "reasons": [(reason, word) for reason, word in reasons if word != head.word],
         "stale": seen.stale and (seen.stale, texts.STALE.get(seen.stale, "")),
+        "without_worker": head.word.name == Problem.WORKER,
         "live": f"{seen.node.live:,}",
         "history_known": seen.history is not None,
     } | _VIEWS[view](seen)

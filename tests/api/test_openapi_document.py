@@ -85,7 +85,7 @@ async def test_api_docs_page_loads_nothing_from_other_sites(client: httpx.AsyncC
     assert "default-src 'none'" in answer.headers["Content-Security-Policy"]
     links = re.findall(r'(?:src|href)="([^"]+)"', answer.text)
     assert len(links) >= 4
-    assert all(link.startswith(("/static/", "/api/")) for link in links)
+    assert all(link == "/" or link.startswith(("/static/", "/api/")) for link in links)
 
 
 def test_limits_in_manual_match_constants_in_code() -> None:

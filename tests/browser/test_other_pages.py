@@ -55,6 +55,20 @@ def test_api_docs_page_lists_every_operation_and_can_send_request(
     expect(health.locator(".live-responses-table").first).to_contain_text("isolated")
 
 
+def test_api_docs_page_links_to_status_page(visit: Visit) -> None:
+    page = visit.open("api/docs", live=False)
+    page.get_by_role("link", name="Status page").click()
+    expect(page.locator("#node-name")).to_have_text(POD)
+
+
+def test_members_table_has_aligned_cells_and_region_column(visit: Visit) -> None:
+    page = visit.open("?view=members")
+    cells = page.locator(".member > *")
+    assert len({cell.bounding_box()["height"] for cell in cells.all()}) == 1
+    headings = page.locator("thead th").all_inner_texts()
+    expect(cells.nth(headings.index("Region"))).to_have_text("eu-central-1")
+
+
 def test_entry_can_be_added_in_admin(visit: Visit, node: NodeProcess) -> None:
     page = logged_in(visit)
     page.get_by_role("link", name="Entries").first.click()

@@ -443,16 +443,23 @@ async def test_overview_counts_members_and_encrypted_connections(
     ("changes", "said"),
     [
         ({"interval": 1_500, "fanout": 7}, "Gossip interval 1,500 ms Fanout 7 per round"),
-        ({"copies": 2}, "Copies on the disk of 2 nodes"),
-        ({"copies": "all"}, "Copies on the disk of all nodes"),
+        ({"copies": 2}, "A write succeeds once 2 nodes have saved it"),
+        ({"copies": "all"}, "A write succeeds once all nodes have saved it"),
         ({"bootstrap_peers": ()}, "First start bootstraps a new cluster"),
         ({"bootstrap_peers": ("ws://b/ws",), "found_after": 5_000}, "bootstraps after 5 s"),
         ({"bootstrap_peers": ("ws://b/ws",), "found_after": 60_000}, "after 1 min Who"),
         ({"bootstrap_peers": ("ws://b/ws",), "found_after": None}, "waits for its bootstrap"),
-        ({"local_http": True}, "HTTP access this machine only"),
-        ({"local_http": True}, "Writing this machine only"),
-        ({"public_url": "https://b.example"}, "Writing off"),
-        ({"api_tokens": frozenset({"a-secret"})}, "Reading open Writing needs a token"),
+        ({"local_http": True}, "Who can read anyone on this machine"),
+        ({"local_http": True}, "Who can write anyone on this machine"),
+        ({"public_url": "https://b.example"}, "Who can write nobody"),
+        (
+            {"api_tokens": frozenset({"a-secret"})},
+            "Who can read anyone who can connect Who can write anyone with a token",
+        ),
+        (
+            {"api_tokens": frozenset({"a-secret"}), "local_http": True},
+            "Who can write anyone on this machine with a token",
+        ),
     ],
 )
 async def test_overview_shows_settings_without_revealing_tokens(
@@ -464,6 +471,19 @@ async def test_overview_shows_settings_without_revealing_tokens(
     text = await page(configure(**changes))
     assert said in plain(text)
     assert "a-secret" not in text
+
+
+@pytest.mark.parametrize("view", VIEWS)
+async def test_missing_worker_is_reported_once_and_marks_page_stale(
+    client: httpx.AsyncClient, fake: FakeNode, view: str
+) -> None:
+    assert "data-stale" not in await page(client, f"?view={view}")
+    fake.set_overview(reasons=("worker: no answer",))
+    fake.stale = "worker"
+    body = (await page(client, f"?view={view}")).partition("</head>")[2]
+    assert "data-stale" in body
+    assert plain(body).count("respond") == 1
+    assert "caught up" not in body
 
 
 @pytest.mark.parametrize("view", VIEWS)

@@ -65,7 +65,8 @@ class DocsView(NodeView):
         # Import the template system lazily, so that a node loads it only if this page is used.
         from django.template.loader import get_template
 
-        schema = request.path.rstrip("/").removesuffix("docs") + "schema?omitDeprecated=true"
-        shown = {"software": gossip.__version__, "schema": schema}
+        root = request.path.rstrip("/").removesuffix("api/docs")
+        schema = f"{root}api/schema?omitDeprecated=true"
+        shown = {"software": gossip.__version__, "schema": schema, "root": root}
         body = get_template("gossip/docs.html").render(shown).encode()
         return HttpResponse(body, headers=PAGE_HEADERS | {"Content-Length": str(len(body))})

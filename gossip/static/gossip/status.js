@@ -97,13 +97,14 @@ async function look() {
   }
 }
 
-let silent = null;
+const STATES = { live: "Live", stale: "Out of date", gone: "Not reachable" };
 
 function reach(answers) {
-  if (silent === !answers) return;
-  silent = !answers;
-  at("live").dataset.state = silent ? "gone" : "live";
-  at("live").textContent = silent ? "Not reachable" : "Live";
+  const silent = !answers;
+  const state = silent ? "gone" : document.body.hasAttribute("data-stale") ? "stale" : "live";
+  if (at("live").dataset.state === state) return;
+  at("live").dataset.state = state;
+  at("live").textContent = STATES[state];
   document.body.toggleAttribute("data-gone", silent);
   at("banner").hidden = !silent;
   if (silent) at("banner").textContent = `This node has not responded since ${new Date().toLocaleTimeString()}. This page may be out of date. Retrying…`;

@@ -74,6 +74,12 @@ def _parse_and_run(arguments: Sequence[str]) -> int:
     import typer
 
     command = typer.main.get_command(application())
+    # On a terminal, Typer's help would show `<bool>` after each flag, as if it took a value.
+    context = typer.Context(command, **command.context_settings)
+    for each in (command, *getattr(command, "commands", {}).values()):
+        for parameter in each.get_params(context):
+            if getattr(parameter, "is_flag", False):
+                parameter.metavar = ""
     try:
         status: int | None = command.main(arguments, prog_name="gossipnode", standalone_mode=False)
     except typer.TyperException as error:

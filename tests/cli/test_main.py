@@ -54,7 +54,10 @@ def test_help_and_version_are_printed(script: Script) -> None:
     assert script("--version") == Ended(0, f"{__version__}\n")
     assert script().output == script("--help").output
     assert script("get", "-h").output.startswith("Usage: gossipnode get ")
-    assert "─" in on_terminal(script.environment, "--help").output
+    for command in ((), ("set",)):
+        shown = on_terminal(script.environment, *command, "--help").output
+        assert "─" in shown
+        assert "bool" not in shown
 
 
 @pytest.mark.parametrize("columns", ["60", "200"])

@@ -176,16 +176,10 @@ def shared_database(**_: Any) -> list[CheckMessage]:
     # Skip this check in tests, because the test runner has replaced the database.
     if node.embedded or is_tested() or not _shares_database(node):
         return []
-    text = (
-        "Your tables are in the node's database, so they are lost if you replace that database. In"
-        " addition, `loaddata` and `flush` change the node's keys, your transactions and the"
-        " node's can block each other, and you can't share the database with a second node."
-    )
+    text = "Your tables are in the node's database, so replacing that database would lose them."
     hint = (
-        f"Follow {MOVE_GUIDE} to move the data. In your settings, import `separate` from"
-        " gossip.conf.backends and add `GOSSIP, DATABASES = separate(GOSSIP, DATABASES, BASE_DIR /"
-        ' "db.sqlite3")`. If the node\'s processes run on several machines, also pass `node_url=`'
-        " with a separate PostgreSQL database for the node."
+        f"Follow {MOVE_GUIDE} to move the data and add `GOSSIP, DATABASES = separate(GOSSIP,"
+        ' DATABASES, BASE_DIR / "db.sqlite3")` to the settings.'
     )
     return [CheckWarning(text, hint=hint, id="gossip.W011")]
 
@@ -213,14 +207,13 @@ def cookie_sessions(**_: Any) -> list[CheckMessage]:
     if settings.SESSION_ENGINE != _COOKIE_SESSIONS or not has_added_app():
         return []
     text = (
-        "Sessions are stored in signed cookies. Users can read anything that your apps store in"
-        " the session, such as an emailed login code, and a stolen cookie stays valid after"
-        " logout."
+        "Sessions are stored in signed cookies, so users can read anything that your apps store in"
+        " them."
     )
     lines = '`SESSION_ENGINE = "django.contrib.sessions.backends.db"`'
     if not apps.is_installed("django.contrib.sessions"):
         lines = f'`INSTALLED_APPS += ["django.contrib.sessions"]` and {lines}'
-    hint = f"Add {lines} to the settings, and run `manage.py migrate`. All users must log in again."
+    hint = f"Add {lines} to the settings, and run `manage.py migrate`. Users must log in again."
     return [CheckWarning(text, hint=hint, id="gossip.W012")]
 
 
@@ -235,9 +228,8 @@ def wildcard_host(**_: Any) -> list[CheckMessage]:
     if "*" not in settings.ALLOWED_HOSTS or not (has_added_app() or _validates_origins()):
         return []
     text = (
-        'ALLOWED_HOSTS contains "*". The node still accepts only its own host names, but other'
-        " packages accept every host. For example, Channels' AllowedHostsOriginValidator allows"
-        " WebSocket connections from any website."
+        'ALLOWED_HOSTS contains "*", so other packages, such as Channels\' origin validator, accept'
+        " every host."
     )
     hint = (
         "Set `ALLOWED_HOSTS = [*GOSSIP.allowed_hosts]`, and add any other name or IP address by"
@@ -390,10 +382,7 @@ def cached_objects(**_: Any) -> list[CheckMessage]:
         and _is_replicated(getattr(settings, "CONSTANCE_DATABASE_CACHE_BACKEND", ""))
         and _extends(getattr(settings, "CONSTANCE_BACKEND", ""), [_CONSTANCE_DATABASE])
     ):
-        hints["django-constance"] = (
-            "Set CONSTANCE_DATABASE_CACHE_BACKEND to a cache with another backend, or set"
-            ' CONSTANCE_BACKEND to "gossip.constance.GossipBackend".'
-        )
+        hints["django-constance"] = "Set CONSTANCE_DATABASE_CACHE_BACKEND to another cache."
     text = "{} caches Python objects, but GossipCache can store only JSON."
     return [
         CheckWarning(text.format(app), hint=hint, id="gossip.W007") for app, hint in hints.items()

@@ -55,11 +55,10 @@ def separate(
         parser = postgres()
         try:
             separated[ALIAS] = settings_of(parser.parse(node_url), node.data_dir)
-        except InvalidValue:
+        except InvalidValue as invalid:
             # Don't show the URL or the original exception, because the URL may contain a password.
-            raise ConfigurationError(
-                f"The `node_url` argument of separate() is invalid. It must be {parser.allowed}."
-            ) from None
+            why = invalid.problem or f"It must be {parser.allowed}."
+            raise ConfigurationError(f"The `node_url` of separate() is invalid. {why}") from None
     # Record the database alias in the node's settings. If we inferred the alias from `DATABASES`, a
     # later edit of that setting could silently switch the node back to the `default` database.
     return replace(node, database_alias=ALIAS), separated

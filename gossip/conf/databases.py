@@ -1,13 +1,15 @@
 """Parses `DATABASE_URL`, and builds Django's settings for SQLite or PostgreSQL."""
 
 import os
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import parse_qsl, unquote, urlsplit
 
-from gossip.conf.parsers import InvalidValue, Parser
+from gossip.conf.parsers import InvalidValue, Parser, password_problem
+from gossip.conf.redis_url import PERCENT_ENCODE
 from gossip.core.errors import ConfigurationError
 from gossip.stores.location import SQLITE_FILE
 from gossip.stores.sqlite import Connection
@@ -61,12 +63,7 @@ class Database:
 
 def postgres() -> Parser[Database]:
     """Return the parser of `DATABASE_URL`."""
-    return Parser(
-        _parse_url,
-        "a URL of the form postgres://user:password@host:port/name. Percent-encode special"
-        " characters in the password (for example, # is %23 and / is %2F). The query string can"
-        f" contain only these options: {', '.join(OPTIONS)}",
-    )
+    return Parser(_parse_url, "a URL of the form postgres://user:password@host:port/name")
 
 
 def _parse_url(text: str) -> Database:
@@ -82,23 +79,25 @@ def _parse_url(text: str) -> Database:
             options=tuple(options.items()),
         )
     except ValueError:
-        raise InvalidValue(text) from None
-    if (
-        "://" not in text
-        or url.scheme not in SCHEMES
-        or url.fragment
-        or not all(_validity_checks(database))
-    ):
+        has_special = re.search(r"://.*[/?#%\[\]].*@", text)
+        raise InvalidValue(text, PERCENT_ENCODE if has_special else "") from None
+    if "://" not in text or url.scheme not in SCHEMES:
         raise InvalidValue(text)
+    if problem := _problem(database, url.fragment):
+        raise InvalidValue(text, password_problem(text) or problem)
     return database
 
 
-def _validity_checks(database: Database) -> Iterator[bool]:
-    yield bool(database.name) and "/" not in database.name
-    for part in (database.name, database.host, database.user, database.password):
-        yield part.isprintable()
-    for option, value in database.options:
-        yield option in OPTIONS and bool(value) and value.isprintable()
+def _problem(database: Database, fragment: str) -> str | None:
+    options = dict(database.options)
+    parts = (database.name, database.host, database.user, database.password, *options.values())
+    if fragment or not "".join(parts).isprintable():
+        return "It can't contain # or unprintable characters."
+    if not database.name or "/" in database.name:
+        return "It must end in the name of the database, as in postgres://user@host/name."
+    if not all(option in OPTIONS and value for option, value in options.items()):
+        return f"Each option needs a value, and must be one of {', '.join(OPTIONS)}."
+    return None
 
 
 def settings_of(
@@ -124,9 +123,9 @@ def _refuse_lost_url(environ: Mapping[str, str]) -> None:
     # `DATABASE_URL=…?a=b&sslmode=require` at the `&`, and ends up setting only `sslmode`.
     if rest := next((name for name in OPTIONS if name != "host" and name in environ), None):
         raise ConfigurationError(
-            f"DATABASE_URL is not set, but an environment variable called {rest} is. This usually"
-            " means that a shell split the URL at an `&`. Put the URL in single quotes, as in"
-            f" DATABASE_URL='postgres://…'. If you meant to use SQLite, unset {rest}."
+            f"DATABASE_URL is not set, but {rest} is, so a shell probably split the URL at an `&`."
+            " Put the URL in single quotes, as in DATABASE_URL='postgres://…'. If you meant to use"
+            f" SQLite, unset {rest}."
         )
 
 

@@ -19,7 +19,7 @@ from gossip.utils.secrecy import without_secrets
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 
-_MAX_SHOWN: Final = 200
+_MAX_SHOWN: Final = 80
 # These patterns hide a URL's credentials and query string in error messages, which may be logged.
 _CREDENTIALS: Final = re.compile(r"^([a-z]+:(//)?)?.*@", re.DOTALL)
 _QUERY: Final = re.compile(r"\?.*", re.DOTALL)
@@ -67,17 +67,15 @@ class Variable(Generic[T_co]):
             # Reject a secret key that was put in the wrong variable. It could pass as a node name
             # or a tag, and would then be logged and sent to all members.
             why = (
-                "contains a secret key, which must not be in an environment variable. Save the"
-                " key in a file, and give the node that file's path, for example in"
-                " GOSSIP_CLUSTER_KEYS_FILE or GOSSIP_TLS_KEY_FILE."
+                "contains a secret key. Save the key in a file, and put that file's path in"
+                f" {'GOSSIP_CLUSTER_KEYS_FILE' if reveals_key(text) else 'GOSSIP_TLS_KEY_FILE'}."
             )
             raise variable_error(self.name, None, why)
         try:
             return self.parser.parse(text)
         except InvalidValue as invalid:
             shown = None if self.secret else invalid.text
-            subject = f"{invalid.problem} The value" if invalid.problem else "It"
-            why = f"is invalid. {subject} must be {self.parser.allowed}."
+            why = "is invalid. " + (invalid.problem or f"It must be {self.parser.allowed}.")
             if self.unit == "ms":
                 why += " The value is in milliseconds, so write 60000 for 60 seconds, for example."
             raise variable_error(self.name, shown, why) from None

@@ -213,14 +213,11 @@ def _check_timeouts(node: NodeSettings, given: set[str]) -> None:
     if "heartbeat_interval" in given and node.heartbeat_interval >= node.suspicion_timeout:
         why = (
             f"must be less than {suspicion}, or connections would time out between heartbeats."
-            " Lower the interval, or raise the timeout."
+            " Lower the interval."
         )
         raise variable_error("GOSSIP_HEARTBEAT_INTERVAL", str(node.heartbeat_interval), why)
     if "cleanup_timeout" in given and node.cleanup_timeout < node.suspicion_timeout:
-        why = (
-            f"must be at least as long as {suspicion}. Raise the cleanup timeout, or lower the"
-            " suspicion timeout."
-        )
+        why = f"must be at least as long as {suspicion}. Raise the cleanup timeout."
         raise variable_error("GOSSIP_CLEANUP_TIMEOUT", str(node.cleanup_timeout), why)
 
 
@@ -297,11 +294,9 @@ def _time_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[s
             )
     if (timeout := node.suspicion_timeout) < _SHORTEST_TIMEOUT:
         yield (
-            f"GOSSIP_SUSPICION_TIMEOUT={timeout} is in milliseconds, so it means"
-            f" {timeout / 1000:g} seconds, but the node always waits at least"
-            f" {SHORTEST_IDLE_TIMEOUT:g} seconds before it closes a silent connection. If you meant"
-            f" {timeout} seconds, set it to {timeout * 1000}. Otherwise, set it to"
-            f" {_SHORTEST_TIMEOUT:g} or more, or unset it."
+            f"GOSSIP_SUSPICION_TIMEOUT={timeout} is in milliseconds, and the node always waits at"
+            f" least {SHORTEST_IDLE_TIMEOUT:g} seconds before it closes a silent connection."
+            f" If you meant {timeout} seconds, set it to {timeout * 1000}."
         )
 
 
@@ -316,8 +311,7 @@ def host_warning(node: NodeSettings, address: str) -> str | None:
     if node.local_http and not is_loopback(address) and address not in EVERY_ADDRESS:
         return (
             "With GOSSIP_HTTP_ACCESS=local, clients must connect to localhost, but the node listens"
-            f" only on HOST={node.host}. Set HOST=0.0.0.0 (or :: for IPv6), or use tokens instead"
-            " of GOSSIP_HTTP_ACCESS."
+            f" only on HOST={node.host}. Set HOST=0.0.0.0 (or :: for IPv6)."
         )
     return None
 
@@ -330,16 +324,14 @@ def fixed_limits(node: NodeSettings) -> Iterator[str]:
     """
     if node.suspicion_timeout_given and node.suspicion_timeout >= _SHORTEST_TIMEOUT:
         yield (
-            f"GOSSIP_SUSPICION_TIMEOUT is {node.suspicion_timeout}, so a member must be silent for"
-            f" at least {node.suspicion_timeout / 1000:g} seconds before this node suspects that"
-            " it has failed. Unset the variable to detect failures in about"
-            f" {2 * node.probe_interval / 1000:g} seconds."
+            f"GOSSIP_SUSPICION_TIMEOUT is {node.suspicion_timeout}, so detecting a failed member"
+            f" takes at least {node.suspicion_timeout / 1000:g} seconds. Unset it to detect"
+            f" failures in about {2 * node.probe_interval / 1000:g} seconds."
         )
     if node.max_ttl_given:
         yield (
-            f"GOSSIP_MAX_TTL is {node.max_ttl}, so writes and messages aren't forwarded beyond"
-            " that many hops from node to node. Unset the variable to let the limit grow with the"
-            " cluster."
+            f"GOSSIP_MAX_TTL is {node.max_ttl}, so writes and messages travel at most that many"
+            " hops. Unset it to let the limit grow with the cluster."
         )
 
 
@@ -368,9 +360,10 @@ def unread_dotenv(environ: Mapping[str, str], cwd: Path) -> str | None:
     names = sorted(dotenv_assignments(cwd).keys() - environ.keys() - _CLIENT_VARIABLES - {"PORT"})
     if not names:
         return None
+    listed = ", ".join(names[:4]) + (f" and {len(names) - 4} more" if names[4:] else "")
     return (
-        f"The node doesn't read .env, so it ignores {', '.join(names[:20])} in that file. Run `set"
-        " -a; . ./.env; set +a` to load the file into your shell, and then start the node again."
+        f"The node doesn't read .env, so it ignores {listed} in that file. Run `set -a; . ./.env;"
+        " set +a` to load the file into your shell, and then start the node again."
     )
 
 
@@ -409,8 +402,7 @@ def _wildcard_url_warnings(node: NodeSettings) -> Iterator[str]:
             example = url.replace(urlsplit(url).netloc, f"node1.example:{node.port}", 1)
             yield (
                 f"{who} can't connect to {name}={url}, because {host} is only an address to listen"
-                f" on. Set {name} to an address that they can reach, such as {example}. To listen"
-                f" on all of this machine's addresses, set HOST={host}."
+                f" on. Set {name} to an address that they can reach, such as {example}."
             )
 
 

@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 
 import idna
 
-from gossip.conf.redis_url import UrlFault, parse_redis_url
+from gossip.conf.redis_url import PERCENT_ENCODE, UrlFault, parse_redis_url
 from gossip.core.errors import EntryFault
 from gossip.core.events import Copies
 from gossip.core.limits import Limits
@@ -55,14 +55,16 @@ a key or the admin.
 _FLAGS = {"true": True, "1": True, "yes": True, "false": False, "0": False, "no": False}
 _MAX_DIGITS = 18
 _MAX_DNS_LABEL = 63
-_VALID_HOST = "Its host must be an IP address, or a valid name whose last part isn't a number"
+_BAD_ADDRESS = (
+    "Check its port and its host: an IP address, or a name whose last part isn't a number."
+)
 
 
 class InvalidValue(ValueError):
     """A variable's value is invalid. `text` is the invalid part, such as one item of a list.
 
-    A parser with many rules can pass `problem`, which explains the broken rule in full sentences.
-    It must not quote the value, which may contain a secret.
+    A parser with many rules can pass `problem`, which explains the broken rule in full sentences,
+    and is shown instead of `Parser.allowed`. It must not quote a value that may be a secret.
     """
 
     def __init__(self, text: str, problem: str = "") -> None:
@@ -75,8 +77,8 @@ class InvalidValue(ValueError):
 class Parser(Generic[T_co]):
     """A parsing function, and a description of the values that it accepts.
 
-    Error messages put the description after "must be", as in "must be true or false". Further
-    sentences may follow, but the description has no final period.
+    The description follows "must be" in `--help`, and in an error that names no specific problem.
+    Further sentences may follow, but the description has no final period.
     """
 
     parse: Callable[[str], T_co]
@@ -224,16 +226,13 @@ def host_header() -> Parser[str]:
     def parse(text: str) -> str:
         if text.startswith("."):
             return "." + _host(text[1:])
+        if "*" in text:
+            raise InvalidValue(text, "Instead of '*', list the names, or write .example.com.")
         if "/" in text:
             return str(_network(text))
         return in_header(_host(text.removeprefix("[").removesuffix("]")))
 
-    return Parser(
-        parse,
-        "a host name without a port, a domain with a leading dot such as .example.com (which"
-        " includes its subdomains), or a network such as 10.0.0.0/8. The wildcard '*' isn't"
-        " supported",
-    )
+    return Parser(parse, "a host name without a port, a .domain or a network such as 10.0.0.0/8")
 
 
 def _network(text: str) -> Network:
@@ -248,22 +247,20 @@ def base_url() -> Parser[str]:
 
     def parse(text: str) -> str:
         text = in_ascii(text)
-        url = urlsplit(text) if api_url(text, Limits()) else None
-        if url is None or not node_js_takes(text) or not _BASE_PATH.fullmatch(url.path):
-            raise InvalidValue(text)
+        if not api_url(text, Limits()) or not node_js_takes(text):
+            raise InvalidValue(text, _url_problem(text, "http", ""))
+        url = urlsplit(text)
+        if not _BASE_PATH.fullmatch(url.path):
+            raise InvalidValue(
+                text, "Use only letters, digits and '-._~' in each part of its path."
+            )
         if f"{url.path}/".startswith(_OWN_PATHS):
             # Reject a prefix that begins with one of `_OWN_PATHS`. The node couldn't tell
             # whether a proxy had already stripped that prefix from a request.
-            raise InvalidValue(text)
+            raise InvalidValue(text, f"The node itself uses {url.path}, so choose another path.")
         return origin().parse(f"{url.scheme}://{url.netloc}") + url.path.removesuffix("/")
 
-    return Parser(
-        parse,
-        "an http:// or https:// URL, such as https://node.example:3001 or"
-        f" https://example.org/node1. {_VALID_HOST}. Its path can contain only letters, digits and"
-        " the characters '-._~/', and can't begin with"
-        f" {' or '.join(path.rstrip('/') for path in _OWN_PATHS)}",
-    )
+    return Parser(parse, "an http:// or https:// URL, such as https://node.example:3001")
 
 
 def origin() -> Parser[str]:
@@ -293,33 +290,28 @@ def endpoint() -> Parser[str]:
     def parse(text: str) -> str:
         url = in_ascii(text)
         if gossip_url(url, Limits()) is None or not node_js_takes(url):
-            raise InvalidValue(text, _endpoint_problem(url))
+            raise InvalidValue(text, _url_problem(url, "ws", "/ws"))
         # DNS allows no label that is empty or longer than 63 characters.
         if not all(1 <= len(part) <= _MAX_DNS_LABEL for part in place(url).host.split(".")):
             raise InvalidValue(text, "A part of the host name is empty or too long.")
         return url
 
-    return Parser(
-        parse,
-        "a ws:// or wss:// URL whose path ends in /ws, such as ws://localhost:3001/ws. The URL"
-        f" can't have credentials, a query or a fragment, or be longer than {Limits().text} bytes."
-        f" {_VALID_HOST}",
-    )
+    return Parser(parse, "a ws:// or wss:// URL that ends in /ws, such as ws://localhost:3001/ws")
 
 
-def _endpoint_problem(url: str) -> str:
-    """Return a sentence that says which rule an invalid WebSocket URL breaks."""
+def _url_problem(url: str, scheme: str, ending: str) -> str:
+    """Return a sentence that says which rule an invalid HTTP or WebSocket URL breaks."""
+    example, has_scheme = f"{scheme}://localhost:3001{ending}", re.match(f"(?i){scheme}s?://", url)
     rules = {
         "Write the value without brackets or quotes.": re.match(r"""[\[(]?\s*["']|\[ws""", url),
-        "The URL doesn't start with ws:// or wss://.": not re.match(r"(?i)wss?://", url),
-        "The URL contains whitespace.": re.search(r"\s", url),
-        "The URL contains credentials.": "@" in url,
-        "The URL has a query or a fragment.": "?" in url or "#" in url,
-        "The URL doesn't end in /ws.": not url.endswith("/ws"),
-        "The URL is too long.": len(url) > Limits().text,
+        f"The URL must start with {scheme}:// or {scheme}s://, as in {example}.": not has_scheme,
+        "A URL can't contain spaces. In a list, separate URLs with commas.": re.search(r"\s", url),
+        "Remove the credentials from the URL.": "@" in url,
+        "Remove the query or fragment from the URL.": "?" in url or "#" in url,
+        f"The URL must end in {ending}, as in {example}.": not url.endswith(ending),
+        f"The URL can have at most {Limits().text} characters.": len(url) > Limits().text,
     }
-    broken = (problem for problem, is_broken in rules.items() if is_broken)
-    return next(broken, "The URL has an invalid host, port or character.")
+    return next((problem for problem, is_broken in rules.items() if is_broken), _BAD_ADDRESS)
 
 
 def token() -> Parser[str]:
@@ -332,8 +324,7 @@ def token() -> Parser[str]:
 
     return Parser(
         parse,
-        "a token that contains only letters, digits and the characters '-._~+/', optionally"
-        " followed by '='. You can generate one with `openssl rand -hex 24`",
+        "a token of letters, digits and '-._~+/', such as the output of `openssl rand -hex 24`",
     )
 
 
@@ -343,18 +334,18 @@ def redis_url() -> Parser[str]:
     def parse(text: str) -> str:
         try:
             parse_redis_url(text)
-        except UrlFault:
-            raise InvalidValue(text) from None
+        except UrlFault as fault:
+            raise InvalidValue(text, password_problem(text) or str(fault)) from None
         return text
 
     return Parser(
-        parse,
-        "a URL of the form redis://host:port/db, unix:///path?db=0 or"
-        " redis+sentinel://host:port,host:port/service/db. For TLS, write rediss instead of"
-        " redis. Percent-encode special characters in a password (# is %23, @ is %40, / is %2F, ?"
-        " is %3F and % is %25). See docs/reference/settings.md for the options that the URL can"
-        " have",
+        parse, "a Redis URL, such as redis://host:6379/0 (see docs/reference/settings.md)"
     )
+
+
+def password_problem(url: str) -> str:
+    """Return advice if an invalid URL's password seems to contain a delimiter, or else ""."""
+    return PERCENT_ENCODE if re.match(r"[\w+]+://[^/?#]*:[^/?#]*[/?#].*@", url) else ""
 
 
 def name() -> Parser[str]:
@@ -388,11 +379,7 @@ def label() -> Parser[str]:
 def tags_parser() -> Parser[dict[str, str]]:
     """Tags, as `name=value` pairs or as a JSON object."""
     return Parser(
-        _parse_tags,
-        "a comma-separated list of tags, such as role=web,zone=a, or a JSON object whose values"
-        " are strings. Each name must be unique, consist of 1 to 64 ASCII letters, digits, '_',"
-        " '.' or '-', and not begin with '.' or '-'. Together, the tags can use at most"
-        f" {MOST_BYTES:,} bytes as JSON",
+        _parse_tags, "a list of tags such as role=web,zone=a, or a JSON object of strings"
     )
 
 
@@ -472,10 +459,16 @@ def _parse_tags(text: str) -> dict[str, str]:
     try:
         pairs = _tag_pairs(text)
         tags = {checked_name(name): checked_value(value) for name, value in pairs}
-    except (EntryFault, *MALFORMED):
+    except EntryFault as fault:
+        raise InvalidValue(text, f"{str(fault)[0].upper()}{str(fault)[1:]}.") from None
+    except MALFORMED:
         raise InvalidValue(text) from None
-    if len(tags) < len(pairs) or len(to_json(tags)) > MOST_BYTES:
-        raise InvalidValue(text)
+    if len(tags) < len(pairs):
+        raise InvalidValue(text, "Each name must be unique.")
+    if len(to_json(tags)) > MOST_BYTES:
+        raise InvalidValue(
+            text, f"Together, the tags can use at most {MOST_BYTES:,} bytes as JSON."
+        )
     return tags
 
 

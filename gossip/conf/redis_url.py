@@ -18,6 +18,7 @@ from urllib.parse import parse_qsl, unquote
 
 REDIS_PORT: Final = 6379
 SENTINEL_PORT: Final = 26_379
+PERCENT_ENCODE: Final = "Percent-encode special characters in the password (# is %23, / is %2F)."
 
 _SCHEMES = frozenset({"redis", "rediss", "unix", "redis+sentinel", "rediss+sentinel"})
 _HOST_AND_PORT = re.compile(r"(?:\[([0-9a-fA-F:.]+)\]|([\w.-]+))(?::(\d{1,5}))?", re.ASCII)
@@ -37,7 +38,7 @@ _FLAGS = {"true": True, "yes": True, "1": True, "false": False, "no": False, "0"
 
 
 class UrlFault(ValueError):
-    """The Redis URL is invalid. There are no details, because the invalid part may be a secret."""
+    """The Redis URL is invalid. The message names the broken rule, but never quotes the URL."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -65,8 +66,10 @@ def parse_redis_url(text: str) -> RedisUrl:
     Does not open the files that the URL names.
     """
     scheme, separator, rest = text.partition("://")
-    if not separator or scheme not in _SCHEMES or "#" in rest or not text.isprintable():
-        raise UrlFault
+    if not separator or scheme not in _SCHEMES:
+        raise UrlFault("It must start with redis://, rediss://, unix:// or redis+sentinel://.")
+    if "#" in rest or not text.isprintable():
+        raise UrlFault(PERCENT_ENCODE if "#" in rest else "Remove its unprintable characters.")
     before, _, query = rest.partition("?")
     options = _options(query)
     _refuse_unknown(options, scheme)
@@ -76,7 +79,7 @@ def parse_redis_url(text: str) -> RedisUrl:
     unix = scheme == "unix"
     service, db = (None, "") if unix else _path(scheme, path)
     if unix and (addresses or not path):
-        raise UrlFault
+        raise UrlFault("The socket's path must be absolute, as in unix:///run/redis/redis.sock.")
     return RedisUrl(
         hosts=() if unix else _hosts(scheme, addresses),
         path=slash + unquote(path) if unix else None,
@@ -91,13 +94,10 @@ def parse_redis_url(text: str) -> RedisUrl:
 
 
 def _options(query: str) -> dict[str, str]:
-    try:
-        pairs = parse_qsl(query, keep_blank_values=True, strict_parsing=True) if query else []
-    except ValueError:
-        raise UrlFault from None
+    pairs = parse_qsl(query, keep_blank_values=True)
     options = dict(pairs)
-    if len(options) < len(pairs) or "" in options.values():
-        raise UrlFault
+    if query and (len(options) <= query.count("&") or "" in options.values()):
+        raise UrlFault("Each option after the ? must appear once and have a value, as in ?db=0.")
     return options
 
 
@@ -108,7 +108,7 @@ def _refuse_unknown(options: Mapping[str, str], scheme: str) -> None:
     if scheme.startswith("rediss"):
         known |= _TLS_OPTIONS
     if not known.issuperset(options):
-        raise UrlFault
+        raise UrlFault(f"Use only the options for {scheme}:// in docs/reference/settings.md#redis.")
 
 
 def _path(scheme: str, path: str) -> tuple[str | None, str]:
@@ -117,7 +117,7 @@ def _path(scheme: str, path: str) -> tuple[str | None, str]:
         return None, path
     service, _, db = path.partition("/")
     if not _SERVICE.fullmatch(service):
-        raise UrlFault
+        raise UrlFault("Name the service after the hosts, as in redis+sentinel://host/mymaster.")
     return service, db
 
 
@@ -131,22 +131,22 @@ def _host(address: str, default_port: int) -> tuple[str, int]:
     match = _HOST_AND_PORT.fullmatch(address)
     port = int(match[3] or default_port) if match else 0
     if not match or not 1 <= port <= 65_535:
-        raise UrlFault
+        raise UrlFault("It needs a valid host, and a port from 1 to 65535, as in localhost:6379.")
     return match[1] or match[2], port
 
 
 def _db(text: str) -> int:
     if not _DB.fullmatch(text):
-        raise UrlFault
+        raise UrlFault("The database must be a number, as in redis://localhost:6379/0.")
     return int(text)
 
 
 def _tls(options: Mapping[str, str]) -> dict[str, str | bool]:
     tls: dict[str, str | bool] = {name: options[name] for name in _TLS_TEXTS & options.keys()}
     if tls.get("ssl_cert_reqs", "required") not in _REQUIREMENTS:
-        raise UrlFault
+        raise UrlFault("The option ssl_cert_reqs must be required, optional or none.")
     if (flag := options.get("ssl_check_hostname")) is not None:
         if flag.lower() not in _FLAGS:
-            raise UrlFault
+            raise UrlFault("The option ssl_check_hostname must be true or false.")
         tls["ssl_check_hostname"] = _FLAGS[flag.lower()]
     return tls

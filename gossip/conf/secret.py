@@ -30,14 +30,12 @@ def secret_key(settings: NodeSettings) -> str:
     except OSError as error:
         raise ConfigurationError(
             f"Can't read or create {path}, which stores Django's secret key ({error.strerror})."
-            " Check that the user who runs the node can write to the data directory and read that"
-            " file, or set DJANGO_SECRET_KEY."
+            " Give the user who runs the node access to the data directory and that file."
         ) from error
     except Undecodable as error:
         raise ConfigurationError(
             f"{path} should contain Django's secret key, but isn't valid UTF-8 text. Save it as"
-            " UTF-8. Alternatively, delete it so that the node generates a new key, which logs"
-            " out all users."
+            " UTF-8."
         ) from error
     if not key:
         raise ConfigurationError(

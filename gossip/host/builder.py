@@ -67,7 +67,7 @@ class EngineBuilder:
         settings, files = self._settings, self._files
         identity = resolve(settings.node_id, settings.node_state_file, settings.data_dir)
         _log.info("node", node_id=identity.node_id, id_from=identity.source, pid=os.getpid())
-        if fixed := "; ".join(fixed_limits(settings)):
+        if fixed := " ".join(fixed_limits(settings)):
             _log.info("fixed_limits", detail=fixed)
         # Reload the cluster keys file and the members file, which may have changed while this
         # process was a standby.

@@ -56,10 +56,11 @@ def node(url: str | None, token: str | None) -> Iterator["Client"]:
         rejected_by_node = isinstance(error, BadRequest) and error.reason is not None
         if rejected_by_node or isinstance(error, KeyMissing | UnexpectedAnswer):
             line = with_path_advice(line, url)
-        if isinstance(error, Unreachable) and not (url or os.environ.get("GOSSIP_URL")):
-            line += " To use a node at another address, pass --url or set GOSSIP_URL."
-        if isinstance(error, Unreachable) and os.access("manage.py", os.F_OK):
+        in_site = os.access("manage.py", os.F_OK) and not os.access("gossipnode", os.F_OK)
+        if isinstance(error, Unreachable) and in_site:
             line += " If your site's node serves no HTTP, use gossip.services in `manage.py shell`."
+        elif isinstance(error, Unreachable) and not (url or os.environ.get("GOSSIP_URL")):
+            line += " To use a node at another address, pass --url or set GOSSIP_URL."
         raise Failure(line, _EXIT_CODES.get(type(error).__name__, ExitCode.FAILED)) from error
     finally:
         CLIENT_LOG.removeHandler(handler)

@@ -69,7 +69,7 @@ def test_invalid_database_url_is_rejected_without_revealing_password(text: str) 
     with pytest.raises(ConfigurationError) as refusal:
         load({"DATABASE_URL": text}, Path("/"))
     line = str(refusal.value)
-    assert line.startswith("DATABASE_URL is invalid. It must be a URL of the form postgres://user:")
+    assert line.startswith("DATABASE_URL is invalid. ")
     assert "\n" not in line
     assert SECRET not in line
 

@@ -33,7 +33,7 @@ def test_tags_are_parsed_into_core_config(text: str, tags: dict[str, str]) -> No
     ids=range(9),
 )
 def test_invalid_tags_error_includes_variable_name(text: str) -> None:
-    with pytest.raises(ConfigurationError, match=r"^GOSSIP_TAGS=.* must be .* list of tags"):
+    with pytest.raises(ConfigurationError, match=r"^GOSSIP_TAGS=.* is invalid"):
         load({"GOSSIP_TAGS": text}, CWD)
 
 
@@ -45,7 +45,7 @@ def test_tags_can_be_given_as_python_dict() -> None:
     "text", ['{"role":"web","role":"db"}', '{"a":"1","\\u0061":"2"}', '{"a":{"b":"c"}}', '{"a":[]}']
 )
 def test_json_tags_reject_conflicting_or_nested_values(text):
-    with pytest.raises(ConfigurationError, match=r"^GOSSIP_TAGS=.* Each name must be unique"):
+    with pytest.raises(ConfigurationError, match=r"^GOSSIP_TAGS=.* (must be unique|is text, not)"):
         load({"GOSSIP_TAGS": text}, CWD)
 
 

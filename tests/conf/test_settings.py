@@ -12,7 +12,7 @@ from gossip.conf import NodeSettings, default_quota, load
 from gossip.conf.cluster_key import new_key, write_key
 from gossip.conf.loading import fixed_limits
 from gossip.conf.memory_limit import memory_limit
-from gossip.conf.variables import VARIABLES, describe_variables
+from gossip.conf.variables import FIELDS, VARIABLES, describe_variables
 from gossip.core.config import Config
 from gossip.core.errors import ConfigurationError
 from gossip.core.members.admission_rules import Admission
@@ -326,8 +326,8 @@ def test_suspicion_timeout_meant_as_seconds_is_explained_only_once() -> None:
 
 def test_startup_log_mentions_explicit_suspicion_timeout_and_hop_limit() -> None:
     timeout, hops = fixed_limits(settings(GOSSIP_SUSPICION_TIMEOUT="30000", GOSSIP_MAX_TTL="5"))
-    assert "silent for at least 30 seconds" in timeout
-    assert "Unset the variable to detect failures in about 2 seconds" in timeout
+    assert "takes at least 30 seconds" in timeout
+    assert "Unset it to detect failures in about 2 seconds" in timeout
     assert hops.startswith("GOSSIP_MAX_TTL is 5,")
 
 
@@ -361,27 +361,27 @@ BAD_ENDPOINTS = [
 def test_invalid_websocket_url_is_rejected(name: str, url: str) -> None:
     line = refusal(**{name: url})
     assert line.startswith(f"{name}='")
-    assert "a ws:// or wss:// URL whose path ends in /ws" in line
+    assert " is invalid. " in line
 
 
 @pytest.mark.parametrize(
     ("url", "problem"),
     [
-        ("localhost:3001", "The URL doesn't start with ws:// or wss://."),
-        ("[::1]:3001", "The URL doesn't start with ws:// or wss://."),
-        ("http://h/ws", "The URL doesn't start with ws:// or wss://."),
+        ("localhost:3001", "must start with ws:// or wss://"),
+        ("[::1]:3001", "must start with ws:// or wss://"),
+        ("http://h/ws", "must start with ws:// or wss://"),
         ('["ws://h/ws"]', "Write the value without brackets or quotes."),
-        ("ws://a/ws ws://b/ws", "The URL contains whitespace."),
-        ("ws://user:pass@h/ws", "The URL contains credentials."),
-        ("ws://h/ws?a=1", "The URL has a query or a fragment."),
-        ("ws://h:3001", "The URL doesn't end in /ws."),
-        pytest.param(f"ws://h/{'a' * 512}/ws", "The URL is too long.", id="long"),
-        ("ws://h:65536/ws", "The URL has an invalid host, port or character."),
+        ("ws://a/ws ws://b/ws", "separate URLs with commas"),
+        ("ws://user:pass@h/ws", "Remove the credentials"),
+        ("ws://h/ws?a=1", "Remove the query"),
+        ("ws://h:3001", "must end in /ws"),
+        pytest.param(f"ws://h/{'a' * 512}/ws", "at most 512 characters", id="long"),
+        ("ws://h:65536/ws", "Check its port and its host"),
         ("ws://a..example/ws", "A part of the host name is empty or too long."),
     ],
 )
 def test_invalid_bootstrap_url_error_names_broken_rule(url: str, problem: str) -> None:
-    assert f"is invalid. {problem} " in refusal(GOSSIP_BOOTSTRAP_PEERS=url)
+    assert problem in refusal(GOSSIP_BOOTSTRAP_PEERS=url)
 
 
 def test_error_hides_url_credentials_and_query() -> None:
@@ -486,7 +486,7 @@ def test_quotes_around_values_are_removed(quote: str) -> None:
 @pytest.mark.parametrize("name", ["PUBLIC_URL", "GOSSIP_CORS_ORIGINS"])
 @pytest.mark.parametrize("text", ["h", "*", "null", "ws://h", "http://h?", "http:"])
 def test_invalid_origin_is_rejected(name: str, text: str) -> None:
-    assert "must be" in refusal(**{name: text})
+    assert " is invalid. " in refusal(**{name: text})
 
 
 def test_cors_origin_with_path_is_rejected() -> None:
@@ -594,7 +594,7 @@ def test_secrets_are_hidden_in_errors_and_repr() -> None:
     }
     for name in SECRET_NAMES:
         line = refusal(**{name: "hush h"})
-        assert line.startswith(f"{name} is invalid. It must be")
+        assert line.startswith(f"{name} is invalid. It must ")
         assert "hush" not in line
     given = settings(
         GOSSIP_API_TOKENS="hush-hush-hush-hush",
@@ -614,12 +614,34 @@ def test_redis_url_is_unset_by_default_and_configurable() -> None:
     assert (node.redis_url, node.redis_prefix) == ("unix:///run/valkey.sock", "eu-1.a:b_")
 
 
-def test_invalid_redis_url_gives_one_line_error() -> None:
-    line = refusal(GOSSIP_REDIS_URL="http://h:6379")
-    assert line.startswith(
-        "GOSSIP_REDIS_URL is invalid. It must be a URL of the form redis://host:"
-    )
-    assert line.isprintable()
+@pytest.mark.parametrize(
+    ("name", "text", "rule"),
+    [
+        ("GOSSIP_REDIS_URL", "http://:hush@h:6379", "start with redis://"),
+        ("GOSSIP_REDIS_URL", "redis://:hush@h:port", "a port from 1"),
+        ("GOSSIP_REDIS_URL", "redis://:hush@h/one", "must be a number"),
+        ("GOSSIP_REDIS_URL", "redis://h?hush=1", "only the options"),
+        ("GOSSIP_REDIS_URL", "unix://hush.sock", "must be absolute"),
+        ("DATABASE_URL", "postgres://me:hush@h", "name of the database"),
+        ("DATABASE_URL", "postgres://me:hush#1@h/db", "Percent-encode"),
+        ("DATABASE_URL", "postgres://me:hush[1@h/db", "Percent-encode"),
+        ("DATABASE_URL", "postgres://h/db?password=hush", "sslmode"),
+        ("PUBLIC_URL", "http://h/admin/", "another path"),
+        ("GOSSIP_TAGS", "a=1,a=2", "must be unique"),
+        ("GOSSIP_ALLOWED_HOSTS", "*", "list the names"),
+    ],
+)
+def test_error_names_only_broken_rule(name: str, text: str, rule: str) -> None:
+    line = refusal(**{name: text})
+    assert rule in line.partition(" is invalid. ")[2]
+    assert line.count(". ") == 1
+    assert "hush" not in line
+
+
+def test_errors_for_long_values_fit_on_few_lines() -> None:
+    for variable in FIELDS.values():
+        if not variable.secret:
+            assert len(refusal(**{variable.name: "a b/" * 200 + "\n."})) < 300
 
 
 @pytest.mark.parametrize("text", ["a b", "{a}", "a/b", "é", "a" * 61 + ".org"])

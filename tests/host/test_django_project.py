@@ -160,7 +160,7 @@ def test_invalid_gossip_prefixed_variable_is_rejected(environment: pytest.Monkey
             {"GOSSIP_FANOUT": "many"},
             "GOSSIP_FANOUT='many' is invalid. It must be an integer from 1",
         ),
-        ({"PUBLIC_URL": "/static"}, "PUBLIC_URL='/static' is invalid. It must be an http://"),
+        ({"PUBLIC_URL": "/static"}, "PUBLIC_URL='/static' is invalid. The URL must start with"),
         ({"DATABASE_URL": "postgres://db/x"}, "DATABASE_URL applies only to a standalone node"),
         (["GOSSIP_FANOUT"], "GOSSIP must be a dict"),
     ],

@@ -312,15 +312,14 @@ def test_simulategossip_prints_statistics_and_writes_svg_chart(tmp_path: Path) -
             *("heartbeat_interval", 30_000),
             (
                 "--heartbeat-interval='30000' must be less than --suspicion-timeout (30000), or"
-                " connections would time out between heartbeats. Lower the interval, or raise the"
-                " timeout."
+                " connections would time out between heartbeats. Lower the interval."
             ),
         ),
         (
             *("cleanup_timeout", 29_999),
             (
                 "--cleanup-timeout='29999' must be at least as long as --suspicion-timeout"
-                " (30000). Raise the cleanup timeout, or lower the suspicion timeout."
+                " (30000). Raise the cleanup timeout."
             ),
         ),
         (

@@ -39,6 +39,9 @@ _MARK_TEXT: Final = (
     b"This store is from development, and joins no cluster while this file exists.\n"
 )
 
+reported: Final[set[Path]] = set()
+"""The other data directories that this process has named in an `other_data_dir` warning."""
+
 _log = get_logger()
 
 
@@ -89,10 +92,9 @@ def share_in(environ: MutableMapping[str, str]) -> None:
     if chosen != theirs and _has_store(theirs):
         detail = (
             f"This server uses the data directory {chosen}, but `manage.py` commands use {theirs},"
-            " which belongs to another node. To run a command on this server's node, set"
-            f" PORT={node.port} for that command."
+            f" which is another node. Set PORT={node.port} for commands that should use this one."
         )
-        _warn_once("other_data_dir", chosen, detail)
+        warn_of_others(chosen, [theirs], detail)
 
 
 def warn_of_port_in_dotenv(environ: Mapping[str, str]) -> None:
@@ -149,7 +151,7 @@ def prepare(node: NodeSettings) -> None:
     """
     prepare_directory(node.data_dir)
     _warn_if_empty(node)
-    if not (node.embedded and _is_empty_default(node)):
+    if not (node.embedded and is_empty_default(node)):
         return
     if not settings.DEBUG:
         detail = (
@@ -164,8 +166,7 @@ def prepare(node: NodeSettings) -> None:
         except OSError as error:
             raise ConfigurationError(
                 f"Can't create a file in the data directory {node.data_dir} ({error.strerror})."
-                " Check its permissions and free space, or set GOSSIP_DATA_DIR to another"
-                " directory."
+                " Check its permissions and free space, or set another GOSSIP_DATA_DIR."
             ) from error
 
 
@@ -219,25 +220,40 @@ def warn_of_surprises(node: NodeSettings) -> None:
     _warn_if_empty(node)
 
 
+def neighbors(node: NodeSettings) -> list[Path]:
+    """Return the default directories that have data, except those that are `reported`."""
+    with suppress(OSError):
+        found = set() if node.data_dir_given else set(node.data_dir.parent.iterdir())
+        return sorted(filter(_has_store, found - reported))
+    return []
+
+
+def warn_of_others(ours: Path, others: list[Path], detail: str) -> None:
+    """Log `other_data_dir`, and record that the directories in `others` need no further warning."""
+    _warn_once("other_data_dir", ours, detail)
+    reported.update(each.absolute() for each in others)
+
+
 def _warn_if_empty(node: NodeSettings) -> None:
     # Don't warn for a new standalone node with bootstrap peers. It is expected to be empty, because
     # it downloads the data from them.
-    if _is_empty_default(node) and (node.embedded or not node.bootstrap_peers):
-        with suppress(OSError):
-            if others := sorted(filter(_has_store, node.data_dir.parent.iterdir())):
-                places = " and in ".join(map(str, others))
-                detail = (
-                    f"The data directory {node.data_dir} is empty, but there is data in {places}."
-                    " If you meant to use that data, set GOSSIP_DATA_DIR to its directory."
-                )
-                _warn_once("other_data_dir", node.data_dir, detail)
+    is_surprise = is_empty_default(node) and (node.embedded or not node.bootstrap_peers)
+    if is_surprise and (others := neighbors(node)):
+        places = " and in ".join(map(str, others))
+        detail = (
+            f"The data directory {node.data_dir} is empty, but there is data in {places}."
+            " If you meant to use that data, set GOSSIP_DATA_DIR to its directory."
+        )
+        if node.redis_url:
+            detail += " A second node needs its own GOSSIP_REDIS_PREFIX."
+        warn_of_others(node.data_dir, others, detail)
 
 
 def _is_marked(node: NodeSettings) -> bool:
     return os.path.exists(node.data_dir / MARK)
 
 
-def _is_empty_default(node: NodeSettings) -> bool:
+def is_empty_default(node: NodeSettings) -> bool:
     """Return True if `GOSSIP_DATA_DIR` is unset and the default directory has no node data yet."""
     return not (node.data_dir_given or _has_store(node.data_dir))
 

@@ -31,7 +31,6 @@ GIVE_WAY_WITHIN: Final = 5.0
 
 The wait is limited because that node's process may be suspended.
 """
-RUNS_ELSEWHERE: Final = "Another process runs the node, so its peers and other settings apply."
 
 _log = get_logger()
 
@@ -57,7 +56,7 @@ class Election(Protocol):
 
     @property
     def why_lost(self) -> str:
-        """The reason why `campaign` returned False, as a log message."""
+        """A log message that states this process's role, after `campaign` has returned False."""
 
     async def campaign(self) -> bool:
         """Try to become the worker, and return True on success.
@@ -93,7 +92,7 @@ async def by_lock(settings: NodeSettings, role: Role) -> AsyncIterator[Election]
 class _LockElection:
     last_epoch = 0
     draining = False
-    why_lost = RUNS_ELSEWHERE
+    why_lost = "Another process runs this node. This process takes over if it stops."
     has_successor = False
     """Always False, because a file lock doesn't show whether another process is waiting for it.
 
@@ -111,6 +110,13 @@ class _LockElection:
         while self._gives_way(taken := self._try()) and time.monotonic() < deadline:  # noqa: ASYNC110  # a lock has to be polled
             await asyncio.sleep(POLL_INTERVAL)
         check_same_node(self._settings, self._role, taken)
+        if taken is not None and (holder := taken.holder):
+            who = "A worker" if holder.port == NO_PORT else f"The web server on port {holder.port}"
+            duty = "is its standby" if self._role is Role.WORKER else "forwards requests to it"
+            self.why_lost = (
+                f"{who} (process {holder.pid}) runs this node. This process {duty}, and takes over"
+                " if it stops."
+            )
         return taken is None
 
     async def wait_won(self) -> None:

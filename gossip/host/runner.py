@@ -70,7 +70,7 @@ from gossip.host.duties import Duty
 from gossip.host.election import Election, by_lock
 from gossip.host.launch import Role
 from gossip.host.preparation import prepare_tables
-from gossip.host.same_node import PortServed
+from gossip.host.same_node import PortServed, warn_of_two_nodes
 from gossip.layer import publisher
 from gossip.rpc import draining, settings_check
 from gossip.rpc.remote import RemoteNode
@@ -298,6 +298,7 @@ class Runner:
         settings = self._settings
         if refusal := data_dir.refusal(settings):
             raise ConfigurationError(refusal)
+        warn_of_two_nodes(settings, self._role)
         data_dir.warn_of_surprises(settings)
         if self._role is not Role.SERVER:
             presence.announce(settings, settings.port if self._role.has_port else NO_PORT)

@@ -140,6 +140,12 @@ class EngineLock:
             return self.path.stat().st_mtime_ns
         return None
 
+    def last_holder(self) -> LockHolder | None:
+        """Return the last process that acquired the lock, if known. It may have exited."""
+        with suppress(OSError, msgspec.DecodeError, UnicodeDecodeError):
+            return msgspec.json.decode(self.path.read_bytes(), type=LockHolder)
+        return None
+
     def _lock(self, kind: int) -> int:
         # Programs that we start don't inherit this descriptor (PEP 446). That matters because they
         # could outlive this process and keep the lock.
@@ -147,34 +153,28 @@ class EngineLock:
         try:
             fcntl.flock(descriptor, kind | fcntl.LOCK_NB)
         except BlockingIOError:
-            holder = os.read(descriptor, 4096)
             os.close(descriptor)
-            raise self._taken(holder) from None
+            raise self._taken() from None
         return descriptor
 
-    def _taken(self, text: bytes) -> DirectoryTaken:
+    def _taken(self) -> DirectoryTaken:
         directory = f"GOSSIP_DATA_DIR={self.path.parent}"
-        try:
-            holder = msgspec.json.decode(text, type=LockHolder)
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        if (holder := self.last_holder()) is None:
             # The other process has the lock, but has not written to the file yet.
             line = f"{directory} is in use by another process. {_STOP_OR_MOVE}"
             return DirectoryTaken(line, None)
         taken = f"{directory} is in use: process {holder.pid}"
         if holder.shared:
             return DirectoryTaken(
-                f"{taken} is a worker of this node, started at {holder.since}. To add a process to"
-                " that node, set the same GOSSIP_REDIS_URL as its workers. Otherwise, stop the"
-                " workers, or set another GOSSIP_DATA_DIR.",
+                f"{taken} is a worker of this node, and uses Redis. Set the same GOSSIP_REDIS_URL"
+                " to join it. For a second node, set another GOSSIP_DATA_DIR.",
                 holder,
             )
         if holder.port == NO_PORT:
             line = f"{taken} runs this node, and started at {holder.since}. {_STOP_OR_MOVE}"
             return DirectoryTaken(line, holder)
         return DirectoryTaken(
-            f"{taken} runs this node on port {holder.port}, and started at {holder.since}. You can"
-            f" use that node at http://localhost:{holder.port}, or add a worker to it with"
-            " `rungossip --no-web`. To start a second node, set the variable PORT to a free port,"
-            " and set another GOSSIP_DATA_DIR (the default is data/<PORT>).",
+            f"{taken} runs this node on port {holder.port}. Stop it, or add a worker with"
+            " `rungossip --no-web`. A second node needs a free PORT and another GOSSIP_DATA_DIR.",
             holder,
         )

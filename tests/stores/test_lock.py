@@ -39,7 +39,7 @@ def test_lock_error_includes_pid_and_port_of_holder(tmp_path: Path) -> None:
             EngineLock(tmp_path).acquire(4002)
         text = str(refusal.value)
     assert f"process {process.pid}" in text
-    assert "http://localhost:4001" in text
+    assert "on port 4001" in text
     assert "another GOSSIP_DATA_DIR" in text
     assert "\n" not in text
 

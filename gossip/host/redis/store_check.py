@@ -13,8 +13,9 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import Final
 
-from gossip.conf import NodeSettings
+from gossip.conf import NodeSettings, data_dir
 from gossip.core.errors import Unavailable
+from gossip.host.same_node import one_node_advice
 from gossip.rpc.client import WrongWorker
 from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.remote import RemoteNode
@@ -143,42 +144,30 @@ class WorkerCheck:
             return
         if match is Match.UNKNOWN:
             detail = (
-                "This process can't read its database, so it is using the worker without knowing"
-                " whether they belong to the same node. It will check when the database responds."
-                " Make sure that the database is running and reachable."
+                "This process can't read its database, so it uses the worker without checking that"
+                " they belong to one node. Make sure that the database is running and reachable."
             )
             _log.warning("store_unchecked", detail=detail)
             return
         ours, nearby = database_name(self._settings.database_alias), is_nearby(theirs)
-        detail = advice(self._settings)
+        refusal, remedy = advice(self._settings), "Give both the same GOSSIP_DATA_DIR or database."
         # Our database isn't the worker's. Refuse the worker if it runs on this machine, or if a
         # node has ever run on our database. Otherwise, only warn: we may simply be in another
         # container, without access to the worker's SQLite file.
         if nearby or match is Match.OTHER:
-            self._node.refusal = f"{detail} (see store_differs in the log of this process)"
+            self._node.refusal = f"{refusal} (see store_differs in the log of this process)"
         if not nearby and match is Match.OTHER and _is_file(ours) and _is_file(theirs.database):
-            detail = _leftover_advice(self._settings, ours)
-        _log.warning(
-            "store_differs",
-            ours=ours,
-            theirs=theirs.database,
-            worker_host=theirs.host,
-            detail=detail,
-        )
+            remedy = "Stop this process and move its file, -wal and -shm away. Their keys are lost."
+        by_port = nearby and one_node_advice(self._settings, Path(theirs.data_dir))
+        remedy = by_port or f"{remedy} A second node needs its own GOSSIP_REDIS_PREFIX."
+        effect = ", so requests fail" if self._node.refusal else ""
+        uses = f"uses {ours}, but the worker on {theirs.host} uses {theirs.database}"
+        about = {"ours": ours, "theirs": theirs.database, "worker_host": theirs.host}
+        if nearby and Path(theirs.data_dir) in data_dir.reported:
+            about["caused_by"] = "other_data_dir"
+        _log.warning("store_differs", **about, detail=f"This process {uses}{effect}. {remedy}")
 
 
 def _is_file(database: str) -> bool:
     """Return whether a result of `database_name` is an SQLite file rather than a URL."""
     return not database.startswith("postgres://")
-
-
-def _leftover_advice(settings: NodeSettings, file: str) -> str:
-    """Return advice for when this process and a worker on another host each have an SQLite file."""
-    return (
-        "the worker has another SQLite file on its own host. If both processes belong to one node,"
-        f" stop this process, remove {file} and its -wal and -shm files here (not at the worker),"
-        " and start it again. Any keys, users, sessions and other tables that exist only in that"
-        " file are lost, so keep a copy if you may need them. If the processes belong to different"
-        " nodes, keep the file and give each node its own GOSSIP_REDIS_PREFIX (both use"
-        f" {settings.redis_prefix!r}). Until then, this process refuses reads and writes"
-    )

@@ -123,7 +123,8 @@ async def test_leftover_sqlite_file_is_named_in_log_but_not_in_response(
         async with connected(redis, ours, store) as node:
             [reason] = node.reasons
     [warning] = events(logs, "store_differs")
-    assert f"remove {store.database}" in warning["detail"]
+    assert f"This process uses {store.database}" in warning["detail"]
+    assert "move its file" in warning["detail"]
     assert "are lost" in warning["detail"]
     assert "GOSSIP_REDIS_PREFIX" in warning["detail"]
     assert warning["worker_host"] == "elsewhere"
@@ -139,7 +140,7 @@ async def test_removing_sqlite_file_is_not_advised_if_worker_uses_postgres(
         async with connected(redis, ours, store) as node:
             assert not node.client.connected
     [warning] = events(logs, "store_differs")
-    assert "remove" not in warning["detail"]
+    assert "move" not in warning["detail"]
 
 
 async def test_reads_do_not_fall_back_to_leftover_sqlite_file(

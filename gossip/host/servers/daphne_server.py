@@ -124,7 +124,7 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
         if in_use:
             unblocked().write(
                 f"gossipnode: Port {failure.value.port} is already in use. Stop the program that"
-                " uses it. If that is `rungossip`, restart it with --no-web.\n"
+                " uses it. If that is `rungossip`, restart it as `rungossip --no-web`.\n"
             )
         if in_use and sys.stderr.isatty():
             self.stop()

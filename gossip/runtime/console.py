@@ -47,8 +47,11 @@ class ConsoleHandler(logging.Handler):
         self._zone = _local_zone()
         self._names: dict[object, str] = {}
         """The names of members by their IDs. Some events have only the ID of a member."""
-        self._without_redis: set[str] = set()
-        """The parts of this process that can't use the node's Redis, such as `lease`."""
+        self._without_redis: dict[str, bool] = {}
+        """Whether each part that has lost Redis, such as `lease`, still can't use it.
+
+        A part stays listed after it recovers, because two users of Redis can have the same name.
+        """
         self.shown: set[str] = set()
         """The events that were shown since `gossip.host.announcing` last replaced this set."""
         STDERR.describe_dropped = self._describe_dropped
@@ -61,11 +64,14 @@ class ConsoleHandler(logging.Handler):
             part, _, change = event.rpartition("_")
             is_news = event not in _ONLY_FOR_DEBUGGING and "caused_by" not in fields
             if change == "failing" and "redis" in fields:
-                is_news = not self._without_redis
-                self._without_redis.add(part)
+                is_news = not any(self._without_redis.values())
+                self._without_redis[part] = True
+            elif change == "failing":
+                self._without_redis.pop(part, None)
             elif change == "recovered" and part in self._without_redis:
-                self._without_redis.remove(part)
-                is_news, text = not self._without_redis, self._line("INFO", "Redis works again.")
+                is_news = [each for each, lasts in self._without_redis.items() if lasts] == [part]
+                self._without_redis[part] = False
+                text = self._line("INFO", "Redis works again.")
             if event == "listening":
                 # A browser can't open the address that stands for all interfaces.
                 link = describe(fields).replace("//0.0.0.0:", "//127.0.0.1:")

@@ -12,7 +12,7 @@ _CAUSES: Final = {
     "No such file": ("its socket doesn't exist", _START),
     "Error -|nodename": ("unknown host name", "Correct GOSSIP_REDIS_URL."),
     "invalid (username-)?password|WRONGPASS|without any password": ("wrong password", _LOGIN),
-    "Authentication|NOAUTH": ("Redis requires a password", _LOGIN),
+    "Authentication|NOAUTH|unauthenticated": ("Redis requires a password", _LOGIN),
     "NoPermission|Error 13 ": ("permission denied", "Give this user access to Redis."),
     "MovedError": ("it is a Redis Cluster", "Use a single Redis, or Sentinel."),
     "OOM|maxmemory": ("Redis is out of memory", "Free some memory, or raise `maxmemory`."),

@@ -116,6 +116,17 @@ def test_overlapping_redis_outages_are_shown_once():
     assert shown[1:] == [*["INFO    Stopping."] * 3, "INFO    Redis works again."]
 
 
+def test_redis_outages_with_same_name_end_with_one_line():
+    shown = lines(
+        "from gossip.utils.redis_errors import RedisOutage\n"
+        "outages = [RedisOutage('layer', 'db:6379') for _ in range(2)]\n"
+        "for each in outages: each.begin(OSError('Protocol error: unauthenticated bulk length'))\n"
+        "for each in outages: each.end()"
+    )
+    assert shown[1:] == ["INFO    Redis works again."]
+    assert "Redis requires a password" in shown[0]
+
+
 def test_event_that_another_event_explains_is_hidden():
     assert lines("log.warning('worker_missing', caused_by='store_differs')") == []
 

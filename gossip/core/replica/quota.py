@@ -207,8 +207,10 @@ class Quota:
                 for_readiness=f"{used}; this node lacks entries of peers that did not fit",
             )
         elif self.used >= _WARNING:
+            deletes = len(self._state) - self._state.live
             yield Problem.QUOTA.report(
-                f"{usage}: {self._usage_text()}. At 100%, writes that add data fail. {remedy}",
+                f"{usage}, for {self._state.live:,} keys and {deletes:,} remembered deletes."
+                f" At 100%, writes that add data fail. {remedy}",
                 for_readiness=(
                     f"{used}: {self._usage_text()}; at 100% writes that grow it are refused"
                 ),

@@ -39,6 +39,7 @@ SENTENCES: Final = {
     "ready": "Ready. {detail}",
     "stopping": "Stopping.",
     "stopped": "Stopped.",
+    "development_node": "{detail} The node's data is in {data_dir}.",
     "node_failed": "The node failed. {detail}",
     "task_failed": "The background task {task} failed. " + _REPORT_BUG,
     "job_failed": "The job {job} failed, and will be restarted. {detail}",
@@ -63,6 +64,10 @@ SENTENCES: Final = {
     "carrying_tags": "This process has a copy of the tags that were set at run time.",
     "redis_started": "Started Redis on {socket}, as process {pid}.",
     "store_checked": "This process uses the same database as the worker.",
+    "settings_differ": (
+        "This process and the process {other} have different values for {names}, and only the"
+        " worker's values apply. Give both the same values, and restart the one that you change."
+    ),
     "request_failed": "A request from another of the node's processes failed. " + _REPORT_BUG,
     "worker_recovered": "The node's worker is running, so writes work.",
     "node_connection_recovered": "The node is running, so writes work.",

@@ -138,7 +138,7 @@ def test_status_page_link_uses_loopback_instead_of_all_interfaces(host, link):
 
 
 def test_warning_is_sentence_if_logging_is_not_configured():
-    code = "log.warning('development_node', detail='No node is running.')"
+    code = "log.warning('node_missing', detail='No node is running.')"
     assert lines(code, setup="") == ["No node is running."]
 
 

@@ -42,8 +42,8 @@ def warnings(terminal):
 
 def follow_advice(start, warning, until, **variables):
     """Run the two commands that a warning recommends, and return their terminals."""
-    daphne, rungossip = re.findall(r"`(daphne -p \d+|PORT=.*?)`", warning)
-    web = start(f"{daphne} gossipnode.asgi:application", "Status page", **variables)
+    daphne, rungossip = re.findall(r"`(daphne -p .*?|PORT=.*?)`", warning)
+    web = start(daphne, "Status page", **variables)
     return web, start(rungossip, until, **variables)
 
 

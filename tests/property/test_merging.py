@@ -48,3 +48,17 @@ def test_incremental_root_hash_equals_recomputed_root_hash(steps: list[Entry | N
     held = list(state.entries())
     assert state.root == Root(len(held), f"{sum(entry.hash for entry in held) % MODULUS:x}")
     assert state.live == sum(not entry.deleted for entry in held)
+
+
+@given(st.lists(st.tuples(st.lists(entries, max_size=4), st.booleans()), max_size=5))
+def test_merge_all_leaves_same_state_as_repeated_merge(
+    batches: list[tuple[list[Entry], bool]],
+) -> None:
+    bulk, single = StateMap(), StateMap()
+    for batch, forgets in batches:
+        assert list(bulk.merge_all(batch)) == [entry for entry in batch if single.merge(entry)]
+        if forgets and batch:
+            assert bulk.forget(batch[0]) == single.forget(batch[0])
+    assert contents(bulk) == contents(single)
+    assert (bulk.size, bulk.tombstone_size) == (single.size, single.tombstone_size)
+    assert list(bulk.entries(live=True)) == list(single.entries(live=True))

@@ -14,6 +14,13 @@ from django.db import models
 from gossip.columns import AnyText, Words
 
 
+class EntryManager(models.Manager["EntryRow"]):
+    """Leaves out the checksum, so that a database can be read before the worker has migrated it."""
+
+    def get_queryset(self) -> models.QuerySet["EntryRow"]:
+        return super().get_queryset().defer("checksum")
+
+
 class EntryRow(models.Model):
     """A replicated key with its value and version, plus hashes that reveal a corrupt row."""
 
@@ -32,6 +39,14 @@ class EntryRow(models.Model):
         "entry hash", help_text="The 64 bits by which sets are compared, as a signed number."
     )
     signature = models.TextField(null=True, help_text="Of the node to which the key belongs.")
+    checksum = models.BigIntegerField(
+        null=True,
+        editable=False,
+        serialize=False,
+        help_text="CRC-32 of the other columns. If it matches, startup trusts the hashes.",
+    )
+
+    objects = EntryManager()
 
     class Meta:
         db_table = "gossip_entry"

@@ -30,6 +30,8 @@ log = get_logger()
 
 _AT_ONCE: Final = 500
 """The maximum number of rows that `repair_index` fetches in one query."""
+_CHECK_CACHE_KIB: Final = 32_768
+"""The size of SQLite's cache during `repair_index`. It is freed when the connection closes."""
 NAMED: Final = 10
 """The maximum number of keys to list in an error message."""
 _BEHIND: Final = "the node has not caught up with its cluster yet"
@@ -97,6 +99,8 @@ def repair_index(alias: str) -> None:
     # Use `wrap_database_errors` to convert `sqlite3` errors to Django's. `execute` returns the
     # driver's own cursor, so errors from `fetchone` wouldn't be converted otherwise.
     with connections[alias].cursor() as cursor, connections[alias].wrap_database_errors:
+        # The check looks up each key in the index, which is faster if the index stays in memory.
+        cursor.execute(f"PRAGMA cache_size = -{_CHECK_CACHE_KIB}")
         [verdict] = cursor.execute("PRAGMA integrity_check(gossip_entry)").fetchone()
         if verdict == "ok":
             return

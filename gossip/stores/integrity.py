@@ -3,11 +3,17 @@
 Each row has two hashes. `value_hash` covers the value, and `entry_hash` covers `value_hash`, the
 key, the version and the expiry time. Neither covers `timestamp`, `origin` or `signature`, which
 don't affect which entry wins.
+
+Recomputing those hashes is slow, so a row also has a `checksum` of all its columns. If it matches,
+the row is unchanged since it was written, and its hashes are trusted. A mismatch proves nothing,
+because earlier releases don't update the checksum, so the hashes then decide.
 """
 
 from collections.abc import Callable, Sequence
 from hashlib import sha256
+from struct import Struct
 from typing import Any, Final
+from zlib import crc32
 
 import msgspec
 
@@ -25,10 +31,34 @@ In a damaged row, the values may have any type, and invalid UTF-8 appears as lon
 _LONGEST_KEY: Final = Limits().key
 
 _in_order = msgspec.json.Encoder(order="sorted").encode
+_packed = msgspec.msgpack.Encoder().encode
+_key_and_entry_hash = Struct(">2sq").pack
+"""Joins the parts `OF_KEY` and `OF_ENTRY` of `Entry.hashes()`."""
 
 
 class RowDamaged(ValueError):
     """Raised when a row is malformed or doesn't match its hashes. The message has the details."""
+
+
+def checksum(row: Row) -> int:
+    """Return a CRC-32 of a row's values and their types."""
+    return crc32(_packed(row))
+
+
+def restored_entry(stored: Row) -> Entry:
+    """Return the entry of a row that ends with its checksum. Raises `RowDamaged`."""
+    row = stored[:-1]
+    try:
+        is_unchanged = stored[-1] is not None and checksum(row) == stored[-1]
+    except UnicodeEncodeError:
+        is_unchanged = False
+    if not is_unchanged:
+        return entry_from_row(row)
+    key, version, text, expires_at, timestamp, origin, value_hash, entry_hash, signature = row
+    value = None if text is None else text.encode()
+    origin, timestamp = interned(origin), version if timestamp == version else timestamp
+    hashes = _key_and_entry_hash(sha256(key.encode()).digest(), entry_hash) + value_hash
+    return Entry(key, version, value, expires_at, timestamp, origin, signature, _hashes=hashes)
 
 
 def entry_from_row(row: Row) -> Entry:

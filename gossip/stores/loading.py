@@ -25,7 +25,7 @@ from gossip.models import HistoryRow, NodeRow, PeerRow
 from gossip.runtime.history import Record
 from gossip.stores.damage import damaged_keys, note_repairs, quarantine, repair_index
 from gossip.stores.errors import database_error, explaining_errors, read_error
-from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
+from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of, restored_entry
 from gossip.stores.row_scan import LocatedRow, select_after, select_keys, select_rows
 from gossip.stores.rows import PEER_COLUMNS, peer_from_row
 from gossip.stores.sync_status import begin_sync_status, replace_cluster, write_sync_status
@@ -240,9 +240,9 @@ def _intact_after(
     At the end of the table, return an empty list and None.
     """
     with _reading(alias):
-        while rows := select_after(alias, last, limit):
+        while rows := select_after(alias, last, limit, checksums=True):
             with suppress(RowDamaged):
-                return [entry_from_row(row) for _, row in rows], rows[-1]
+                return [restored_entry(row) for _, row in rows], rows[-1]
             # Select the rows again inside the transaction, because on PostgreSQL a row's location
             # is valid only within the transaction that read it.
             with transaction.atomic(using=alias, durable=True):

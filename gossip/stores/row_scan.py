@@ -21,7 +21,7 @@ _COLUMNS: Final = ", ".join((*ENTRY_COLUMNS, "signature"))
 # without validating them.
 _ON_SERVER: Final = """
     SELECT place::text, textsend(key), version, textsend(value), expires_at, timestamp,
-        textsend(origin), value_hash, entry_hash, textsend(signature)
+        textsend(origin), value_hash, entry_hash, textsend(signature){extra}
     FROM (
         SELECT *, sum(octet_length(key) + coalesce(octet_length(value), 0))
             OVER (ORDER BY key ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS ahead
@@ -47,18 +47,22 @@ def select_rows(
     *,
     size: int = BULK_BYTES,
     table: str = "gossip_entry",
+    checksums: bool = False,
 ) -> list[LocatedRow]:
     """Return the first chunk of the rows that the SQL `clauses` select.
+
+    With `checksums`, each row ends with its checksum. Only a migrated database has that column.
 
     The chunk ends at `most` rows or about `size` bytes (see `first_step`). A short chunk therefore
     doesn't mean that no rows are left. Only an empty one does.
     """
-    connection = connections[alias]
+    connection, extra = connections[alias], ", checksum" if checksums else ""
     with connection.cursor() as cursor:
         if connection.vendor == "sqlite":
 
             def step() -> list[LocatedRow]:
-                cursor.execute(f"SELECT rowid, {_COLUMNS} FROM {table} {clauses}", parameters)  # noqa: S608
+                query = f"SELECT rowid, {_COLUMNS}{extra} FROM {table} {clauses}"  # noqa: S608
+                cursor.execute(query, parameters)
                 return [(row[0], row[1:]) for row in first_step(iter(cursor), most, size, _length)]
 
             try:
@@ -72,12 +76,18 @@ def select_rows(
             with _leniently(connection.connection):
                 return step()
         stored = [escaped(each) if isinstance(each, str) else each for each in parameters]
-        cursor.execute(_ON_SERVER.format(table=table, clauses=clauses), [*stored, most, size])
+        query = _ON_SERVER.format(table=table, clauses=clauses, extra=extra)
+        cursor.execute(query, [*stored, most, size])
         return [_from_server(*row) for row in cursor.fetchall()]
 
 
 def select_after(
-    alias: str, last: LocatedRow | None, most: int, table: str = "gossip_entry"
+    alias: str,
+    last: LocatedRow | None,
+    most: int,
+    table: str = "gossip_entry",
+    *,
+    checksums: bool = False,
 ) -> list[LocatedRow]:
     """Return the chunk of rows after the intact row `last`, in the order that is fastest to read.
 
@@ -88,7 +98,7 @@ def select_after(
         clauses, start = "WHERE rowid > %s ORDER BY rowid", last[0] if last else 0
     else:
         clauses, start = "WHERE key > %s ORDER BY key", last[1][0] if last else ""
-    return select_rows(alias, clauses, (start,), most, table=table)
+    return select_rows(alias, clauses, (start,), most, table=table, checksums=checksums)
 
 
 def select_keys(alias: str, keys: Sequence[str]) -> Iterator[LocatedRow]:
@@ -129,7 +139,7 @@ def _length(placed: Sequence[Any]) -> int:
 
 
 def _from_server(location: str, *row: Any) -> LocatedRow:
-    key, version, value, expires_at, timestamp, origin, value_hash, entry_hash, signature = row
+    key, version, value, expires_at, timestamp, origin, value_hash, entry_hash, signature = row[:9]
     return location, (
         unescaped(lenient(key)),
         version,
@@ -140,4 +150,5 @@ def _from_server(location: str, *row: Any) -> LocatedRow:
         bytes(value_hash),
         entry_hash,
         None if signature is None else lenient(signature),
+        *row[9:],
     )

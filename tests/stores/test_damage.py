@@ -98,6 +98,8 @@ def test_rows_with_old_number_formats_or_unusual_strings_are_not_damaged(either:
     entries = [Entry(f"\x00\x01{n}", 1, text, origin="\x01\x00") for n, text in enumerate(spelled)]
     entries.append(Entry("gone", 1, None, 5, signature="c2ln"))
     upsert_entries(either, entries)
+    # The releases that wrote these formats saved no checksum.
+    execute(either, "UPDATE gossip_entry SET checksum = NULL")
     found, damaged = start(either)
     assert (found, damaged) == (entries, ())
     assert found[0].value == b"9007199254740992"

@@ -1,0 +1,21 @@
+from django.db import migrations, models
+
+
+class Migration(migrations.Migration):
+    dependencies = [
+        ("gossip", "0008_hash_blocks"),
+    ]
+
+    # Existing rows keep NULL, because filling them in would rewrite the whole table.
+    operations = [
+        migrations.AddField(
+            model_name="entryrow",
+            name="checksum",
+            field=models.BigIntegerField(
+                editable=False,
+                help_text="CRC-32 of the other columns. If it matches, startup trusts the hashes.",
+                null=True,
+                serialize=False,
+            ),
+        ),
+    ]

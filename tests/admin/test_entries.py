@@ -279,6 +279,23 @@ def test_selected_entries_are_deleted(client: Client, deleted: list[str]) -> Non
     assert "2 entries were deleted" in answer.content.decode()
 
 
+def test_entry_pages_work_before_checksum_column_is_added(client: Client, fake) -> None:
+    with connection.cursor() as cursor:
+        cursor.execute("ALTER TABLE gossip_entry DROP COLUMN checksum")
+    for query in ("", "?q=key/00&state=live"):
+        assert "key/00001" in listed(client, query)[0]
+    row = LIST + "key_2F00001/"
+    assert client.get(row + "history/").status_code == 200
+    added = open_form(client, LIST + "add/").fill(key="new", value="1").submit()
+    assert "was added" in added.text
+    services.set("key/00001", "v")
+    form = open_form(client, row + "change/").fill(value="2")
+    assert "was changed" in form.tamper(seen=str(services.get("key/00001").version)).submit().text
+    assert "was deleted" in open_form(client, row + "delete/").submit().text
+    services.set("key/00002", "v")
+    assert "1 entry was deleted" in read_form(select(client, "key/00002").submit()).submit().text
+
+
 def test_bulk_delete_first_shows_confirmation_listing_selected_entries(
     client: Client, deleted: list[str]
 ) -> None:

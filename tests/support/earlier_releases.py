@@ -27,6 +27,8 @@ RELEASE_0_8 = "9ef602de"
 `heartbeat` nor `leave` to other native nodes."""
 RELEASE_0_9 = "01b7541b"
 """Version 0.9.0, whose worker sends every tombstone in a listing to the web process."""
+RELEASE_0_11 = "98d366e0"
+"""Version 0.11.0, which neither saves nor updates the checksum of a row."""
 EARLIER_RELEASES = {
     "0.1.0": REVISION,
     "0.1.0-format-2": FORMAT_2,

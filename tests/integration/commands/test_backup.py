@@ -13,6 +13,7 @@ import pytest
 from tests.integration.commands.test_database_of_commands import WITHOUT_PRIVILEGE, manage
 from tests.support.child_process import running_process
 from tests.support.cluster import Cluster
+from tests.support.earlier_releases import RELEASE_0_11, checkout, run_from
 from tests.support.node_process import NodeProcess, migrated
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
@@ -86,6 +87,36 @@ def test_read_only_backup_opens_in_either_journal_mode(backup: Path, mode: str) 
     variables = {"GOSSIP_DATA_DIR": str(backup)}
     status, output, errors = manage(variables, "gossip", "export", "-", prefix=WITHOUT_PRIVILEGE)
     assert (status, "backup/k" in output) == (0, True), errors
+    backup.chmod(0o700)
+
+
+@pytest.mark.full
+def test_read_only_backup_without_checksums_can_be_served_exported_and_imported(
+    node: NodeProcess, tmp_path: Path
+) -> None:
+    def gossip(data_dir: Path, *words: str, prefix=WITHOUT_PRIVILEGE) -> str:
+        variables = {"GOSSIP_DATA_DIR": str(data_dir)}
+        status, output, errors = manage(variables, "gossip", *words, prefix=prefix)
+        assert status == 0, errors
+        return output
+
+    backup = tmp_path / "backup"
+    run_from(node, checkout(tmp_path / "old", RELEASE_0_11))
+    with node:
+        node.client.set("k", "then")
+        gossip(node.data_dir, "backup", str(backup), prefix=node.prefix)
+        node.client.set("k", "later")
+    for file in backup.iterdir():
+        file.chmod(0o400)
+    backup.chmod(0o500)
+    offline = Offline(free_port(), backup)
+    offline.prefix = WITHOUT_PRIVILEGE
+    with offline:
+        assert offline.client.data() == {"k": "then"}
+    assert '"value":"then"' in gossip(backup, "export", "-")
+    # The destination has no checksums either, so the import has to migrate it.
+    gossip(node.data_dir, "import", "--overwrite", str(backup))
+    assert '"value":"then"' in gossip(node.data_dir, "export", "-")
     backup.chmod(0o700)
 
 

@@ -1,5 +1,6 @@
 """A node on a full file system says so, and reports a recovery only once there is free space."""
 
+import json
 import os
 import tempfile
 from collections.abc import Iterator
@@ -9,6 +10,7 @@ import pytest
 
 from tests.support import system
 from tests.support.child_process import run_command
+from tests.support.earlier_releases import RELEASE_0_11, checkout
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.postgres import Postgres
@@ -121,3 +123,32 @@ def test_start_on_full_disk_says_that_disk_is_full(disk: Path, on_sqlite: NodePr
     fill(disk)
     code, errors = on_sqlite.fail_to_start()
     assert (code, "The disk is full" in errors.splitlines()[-1]) == (1, True), errors
+
+
+@pytest.mark.parametrize("database", ["on_sqlite", "on_postgres"])
+def test_upgrade_needs_only_one_free_megabyte(
+    request: pytest.FixtureRequest, disk: Path, tmp_path: Path, database: str
+) -> None:
+    node, old = request.getfixturevalue(database), checkout(tmp_path / "old", RELEASE_0_11)
+
+    def manage(*words: str, **options) -> None:
+        run_command([node.python, "manage.py", *words], env=node.environment(), **options)
+
+    if database == "on_postgres":
+        manage("migrate", "gossip", "0008")
+    # A rewrite of these 2 MB wouldn't fit, but PostgreSQL can still sort them in memory.
+    values = {f"key/{number}": os.urandom(500).hex() for number in range(2_000)}
+    manage("gossip", "import", "-", cwd=old, input=json.dumps(values))
+    if database == "on_postgres":
+        # Flush pending writes, which would otherwise use up the free space.
+        request.getfixturevalue("postgres_server").execute("CHECKPOINT")
+    filler = fill(disk)
+    os.truncate(filler, filler.stat().st_size - 1_000_000)
+
+    if database == "on_postgres":
+        manage("migrate")
+    with node:
+        values["key/0"] = values["new"] = "after"
+        node.client.set("key/0", "after")
+        node.client.set("new", "after")
+        assert node.client.data() == values

@@ -274,10 +274,14 @@ async def _turn(
         async with gate:
             yield
     finally:
-        for each in writes:
-            keys[each.key] -= 1
-            if not keys[each.key]:
-                keys.pop(each.key)
+        if len(keys) <= len(writes) == keys.total():
+            # Nothing else is counted, which is usual for a batch.
+            keys.clear()
+        else:
+            for each in writes:
+                keys[each.key] -= 1
+                if not keys[each.key]:
+                    keys.pop(each.key)
 
 
 def _overlap(keys: Counter[str], writes: Sequence[KeyWrite | Entry]) -> bool:

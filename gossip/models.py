@@ -43,7 +43,7 @@ class EntryRow(models.Model):
         null=True,
         editable=False,
         serialize=False,
-        help_text="CRC-32 of the other columns. If it matches, startup trusts the hashes.",
+        help_text="If it matches the other columns, startup trusts the hashes.",
     )
 
     objects = EntryManager()

@@ -13,7 +13,7 @@ class Migration(migrations.Migration):
             name="checksum",
             field=models.BigIntegerField(
                 editable=False,
-                help_text="CRC-32 of the other columns. If it matches, startup trusts the hashes.",
+                help_text="If it matches the other columns, startup trusts the hashes.",
                 null=True,
                 serialize=False,
             ),

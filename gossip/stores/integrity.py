@@ -29,10 +29,11 @@ In a damaged row, the values may have any type, and invalid UTF-8 appears as lon
 """
 
 _LONGEST_KEY: Final = Limits().key
+_KEY_HASHES: Final = 2**16
 
 _in_order = msgspec.json.Encoder(order="sorted").encode
 _packed = msgspec.msgpack.Encoder().encode
-_key_and_entry_hash = Struct(">2sq").pack
+_key_and_entry_hash = Struct(">Hq").pack
 """Joins the parts `OF_KEY` and `OF_ENTRY` of `Entry.hashes()`."""
 
 
@@ -40,16 +41,20 @@ class RowDamaged(ValueError):
     """Raised when a row is malformed or doesn't match its hashes. The message has the details."""
 
 
-def checksum(row: Row) -> int:
-    """Return a CRC-32 of a row's values and their types."""
-    return crc32(_packed(row))
+def checksum(row: Row, key_hash: int) -> int:
+    """Return a CRC-32 of a row's values and their types, followed by the key's 16-bit hash.
+
+    Startup needs the key's hash too. Recomputing it would slow every start, and a column of its own
+    would slow every write.
+    """
+    return crc32(_packed(row), key_hash) * _KEY_HASHES + key_hash
 
 
 def restored_entry(stored: Row) -> Entry:
     """Return the entry of a row that ends with its checksum. Raises `RowDamaged`."""
-    row = stored[:-1]
+    row, saved = stored[:-1], stored[-1]
     try:
-        is_unchanged = stored[-1] is not None and checksum(row) == stored[-1]
+        is_unchanged = type(saved) is int and checksum(row, saved % _KEY_HASHES) == saved
     except UnicodeEncodeError:
         is_unchanged = False
     if not is_unchanged:
@@ -57,7 +62,7 @@ def restored_entry(stored: Row) -> Entry:
     key, version, text, expires_at, timestamp, origin, value_hash, entry_hash, signature = row
     value = None if text is None else text.encode()
     origin, timestamp = interned(origin), version if timestamp == version else timestamp
-    hashes = _key_and_entry_hash(sha256(key.encode()).digest(), entry_hash) + value_hash
+    hashes = _key_and_entry_hash(saved % _KEY_HASHES, entry_hash) + value_hash
     return Entry(key, version, value, expires_at, timestamp, origin, signature, _hashes=hashes)
 
 

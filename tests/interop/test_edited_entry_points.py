@@ -1,0 +1,67 @@
+"""Tests that the files which owners edit, and keep when they upgrade, run the current code."""
+
+import shutil
+
+import pytest
+
+from tests.support.child_process import ROOT
+from tests.support.earlier_releases import RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, checkout
+from tests.support.node_client import dialed
+from tests.support.node_process import SERVERS, NodeProcess, started
+from tests.support.ports import free_port
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.full
+
+RELEASES = {
+    "0.7.0": RELEASE_0_7,
+    "0.8.0": RELEASE_0_8,
+    "0.9.0": RELEASE_0_9,
+    "0.10.0": "1ec30163",
+    "0.11.0": "98d366e0",
+}
+"""The releases whose manual invites owners to edit the project."""
+KEPT_FILES = (
+    "manage.py",
+    *(f"gossipnode/{name}.py" for name in ("__init__", "settings", "asgi", "urls", "routing")),
+)
+OWN_VIEW = """
+from django.http import JsonResponse
+urlpatterns.insert(0, path("own/", lambda request: JsonResponse({"own": True})))
+"""
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_node_runs_with_project_files_of_earlier_release(release, tmp_path):
+    old = checkout(tmp_path / "old", RELEASES[release])
+    project = tmp_path / "project"
+    shutil.copytree(
+        ROOT / "gossipnode", project / "gossipnode", ignore=shutil.ignore_patterns("__pycache__")
+    )
+    (project / "gossip").symlink_to(ROOT / "gossip")
+    for name in KEPT_FILES:
+        shutil.copy(old / name, project / name)
+    with (project / "gossipnode/urls.py").open("a") as urls:
+        urls.write(OWN_VIEW)
+
+    nodes = [NodeProcess(free_port(), tmp_path / each.value, launch=each) for each in SERVERS]
+    for node in nodes:
+        node.cwd = project
+        # A forked process would use the modules that were preloaded from this repository.
+        node.warm = False
+    with started(*nodes):
+        for node in nodes:
+            node.wait_ready()
+            check_serves_clients_and_peers(node)
+            assert node.stop() == 0
+            assert "Traceback" not in node.output.read_text()
+
+
+def check_serves_clients_and_peers(node):
+    assert node.client.get("/own/").json == {"own": True}
+    assert node.client.get("/admin/login/").status == 200
+    node.client.set("colour", "blue")
+    assert node.client.data() == {"colour": "blue"}
+    with dialed(node.port, "visitor") as peer:
+        peer.join()
+        eventually(lambda: "visitor" in node.client.statuses())

@@ -6,7 +6,8 @@ Start with `settings`, and then `loading`.
 |---|---|
 | `settings` | `NodeSettings`, which declares each variable once |
 | `fields`, `parsers`, `variables` | how a variable is declared, parsed and listed for `--help` |
-| `loading` | reads the variables, rejects contradictions and warns about likely mistakes |
+| `loading` | reads the variables, and rejects contradictions |
+| `mistakes`, `dotenv` | warnings about likely mistakes, and about an unloaded `.env` file |
 | `data_dir` | chooses the data directory, and keeps development data out of clusters |
 | `databases`, `backends`, `secret` | Django's database, caches, channel layer and secret key |
 | `followed_files` | files that are reloaded when they change |

@@ -23,8 +23,9 @@ from typing import Final
 
 from django.conf import settings
 
+from gossip.conf.dotenv import dotenv_assignments
 from gossip.conf.fields import text_of
-from gossip.conf.loading import BORROWED_DIR, dotenv_assignments, load
+from gossip.conf.loading import BORROWED_DIR, load
 from gossip.conf.settings import DEFAULT_PORT, NodeSettings
 from gossip.conf.variables import FIELDS
 from gossip.core.errors import ConfigurationError

@@ -33,6 +33,9 @@ OLD_PORT: Final = Variable(
 )
 VARIABLES: Final[tuple[Variable[Any], ...]] = (*FIELDS.values(), OLD_BOOTSTRAP_PEERS, OLD_PORT)
 NAMES: Final = frozenset(variable.name for variable in VARIABLES)
+OUR_PREFIXES: Final = ("GOSSIP_", "P2P_")
+CLIENT_VARIABLES: Final = frozenset({"GOSSIP_TOKEN", "GOSSIP_URL"})
+"""Variables of `gossipnode.client`, which may be set in the shell that starts a node."""
 STANDALONE_ONLY: Final = frozenset(
     {
         *("DATABASE_URL", "DJANGO_SECRET_KEY"),

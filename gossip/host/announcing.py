@@ -13,7 +13,7 @@ from threading import Thread
 from typing import Final
 
 from gossip.conf import NodeSettings
-from gossip.conf.loading import host_warning
+from gossip.conf.mistakes import host_warning
 from gossip.core.health import Problem, kind_of
 from gossip.core.stats import Overview
 from gossip.host.launch import Role, launch

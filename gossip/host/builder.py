@@ -12,7 +12,7 @@ from typing import Final
 
 from gossip.conf import NodeSettings
 from gossip.conf.admission_files import AdmissionFiles, startup_warnings
-from gossip.conf.loading import fixed_limits
+from gossip.conf.mistakes import fixed_limits
 from gossip.core.config import Config
 from gossip.core.errors import ConfigurationError
 from gossip.core.events import Restored, Started

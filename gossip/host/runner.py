@@ -60,7 +60,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from gossip import background
 from gossip.conf import NodeSettings, data_dir
-from gossip.conf.loading import unread_dotenv
+from gossip.conf.dotenv import unread_dotenv
 from gossip.conf.tokens import tokens_file
 from gossip.core.errors import ConfigurationError, GossipError, Unavailable
 from gossip.host import announcing, connect, duties, presence, process

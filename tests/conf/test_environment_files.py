@@ -8,7 +8,7 @@ import pytest
 
 from gossip.conf import load
 from gossip.conf.databases import Database
-from gossip.conf.loading import unread_dotenv
+from gossip.conf.dotenv import unread_dotenv
 from tests.support.child_process import ROOT, run_command
 
 NODE = "docs/deployment/node.env"

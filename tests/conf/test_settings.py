@@ -10,8 +10,8 @@ import pytest
 from gossip import __version__
 from gossip.conf import NodeSettings, default_quota, load
 from gossip.conf.cluster_key import new_key, write_key
-from gossip.conf.loading import fixed_limits
 from gossip.conf.memory_limit import memory_limit
+from gossip.conf.mistakes import fixed_limits
 from gossip.conf.variables import FIELDS, VARIABLES, describe_variables
 from gossip.core.config import Config
 from gossip.core.errors import ConfigurationError

@@ -5,7 +5,8 @@ from queue import Queue
 
 import pytest
 
-from gossip.conf.loading import host_warning, load
+from gossip.conf.loading import load
+from gossip.conf.mistakes import host_warning
 from gossip.host.announcing import announce_start
 from gossip.host.launch import Role
 from tests.support.waiting import DEADLINE, eventually

@@ -106,7 +106,7 @@ def host_header(**_: Any) -> list[CheckMessage]:
 
     Writes from localhost may need no token, so a web page could write by using DNS rebinding. A
     node in the user's own Django project doesn't need the middleware: that project has
-    `ALLOWED_HOSTS`, and `gossip.api.permissions` checks the `Host` header too.
+    `ALLOWED_HOSTS`, and `gossip.api.access_rules` checks the `Host` header too.
     """
     if HOST_CHECK in settings.MIDDLEWARE or settings.GOSSIP.embedded:
         return []

@@ -19,7 +19,7 @@ from rest_framework.serializers import CharField, ChoiceField, DictField
 from devtools.openapi import bodies, events
 from devtools.openapi.bodies import ErrorSerializer, TrueField, success
 from gossip.api import serializers
-from gossip.api.permissions import AccessLevel
+from gossip.api.access_rules import AccessLevel
 from gossip.api.responses import STALE
 from gossip.api.serializers import CountField
 from gossip.api.urls import VIEWS

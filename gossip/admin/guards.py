@@ -15,7 +15,8 @@ from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
 
-from gossip.api.permissions import ISOLATION, is_loaded_by_other_page
+from gossip.api.access_rules import is_loaded_by_other_page
+from gossip.api.permissions import ISOLATION
 from gossip.api.responses import failure
 
 View = TypeVar("View", bound=Callable[..., HttpResponseBase])

@@ -19,7 +19,7 @@ from typing import Final
 import msgspec
 
 from gossip import services
-from gossip.api import permissions
+from gossip.api import scopes
 from gossip.api.responses import PIECE, iso, pieces
 from gossip.conf.tokens import UNLIMITED, Rights
 from gossip.core.errors import Unsure
@@ -101,18 +101,18 @@ async def stream(
     # events. The prefix doesn't filter member events, so a client that wants only those may pass a
     # prefix that matches no key.
     if key is None and kinds <= _DATA_KINDS:
-        permissions.require_readable(rights, prefix)
+        scopes.require_readable(rights, prefix)
     now = asyncio.get_running_loop().time
     async with services.watch(kinds=kinds, prefix=prefix, key=key, after=after) as watch:
         lists = current and not watch.resumed
         yield await _opening_events(watch, after, lists=lists)
         try:
-            with permissions.while_valid(rights, watch):
+            with scopes.while_valid(rights, watch):
                 if lists:
                     async for piece in _listing(watch, rights):
                         yield piece
                 while True:
-                    changes = await permissions.batch(rights, "read", watch, now() + heartbeat)
+                    changes = await scopes.batch(rights, "read", watch, now() + heartbeat)
                     if not changes:
                         yield comment(beats=beats)
                     elif (
@@ -200,12 +200,12 @@ async def _pages(watch: Watch, rights: Rights, after: str) -> AsyncIterator[list
         # carries member events.
         return
     if key is None:
-        async for page in permissions.slices(rights, prefix=prefix, after=after):
+        async for page in scopes.slices(rights, prefix=prefix, after=after):
             yield page
     elif key.startswith(prefix):
         # Fetch the key with a listing instead of a direct read. A direct read would fail, and end
         # the stream, if the key's stored row is corrupt.
-        async for page in permissions.slices(rights, prefix=key, after=after, limit=1):
+        async for page in scopes.slices(rights, prefix=key, after=after, limit=1):
             if page[0].key == key:
                 yield page
 

@@ -11,7 +11,7 @@ from django.http import HttpRequest
 from rest_framework.exceptions import ParseError
 
 from gossip import services
-from gossip.api import events, parsers, permissions, throttling
+from gossip.api import events, parsers, scopes, throttling
 from gossip.api.batches import MAX_BATCH
 from gossip.api.responses import iso, pieces
 from gossip.conf.tokens import UNLIMITED, Rights
@@ -88,8 +88,8 @@ async def stream(
         now = time.time_ns() // 1_000_000
         hello = {"nodeId": node.me.node_id, "startedAt": iso(node.started), "now": now}
         yield sse.event("hello", hello)
-        with permissions.while_valid(rights, listener):
-            next_batch = partial(permissions.batch, rights, "listen", listener)
+        with scopes.while_valid(rights, listener):
+            next_batch = partial(scopes.batch, rights, "listen", listener)
             async for text in _events(next_batch, "message", heartbeat, beats):
                 yield text
 
@@ -105,7 +105,7 @@ async def replies(
         # Send a comment immediately, because some servers and proxies hold back the status line
         # until the body starts.
         yield events.comment()
-        with permissions.while_valid(rights, listener):
+        with scopes.while_valid(rights, listener):
             async for text in _events(listener.batch, "reply", heartbeat, beats):
                 yield text
 

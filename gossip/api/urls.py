@@ -4,7 +4,8 @@ from typing import Final
 
 from django.urls import URLPattern, re_path
 
-from gossip.api.permissions import AccessLevel, guarded
+from gossip.api.access_rules import AccessLevel
+from gossip.api.permissions import guarded
 from gossip.api.views import cluster, data, docs, monitoring, streams
 from gossip.api.views.base import NodeView, outside_transactions
 

@@ -10,8 +10,9 @@ from rest_framework.exceptions import APIException, ParseError
 from rest_framework.request import Request
 
 from gossip import services
-from gossip.api.permissions import AccessLevel, rights_of
+from gossip.api.access_rules import AccessLevel
 from gossip.api.responses import PIECE, chunked, empty, json_text
+from gossip.api.scopes import rights_of
 from gossip.api.views.base import NodeView
 from gossip.consul import blocking
 

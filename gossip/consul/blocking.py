@@ -34,9 +34,9 @@ from weakref import WeakValueDictionary
 
 from django.http import HttpRequest
 
-from gossip.api import permissions
+from gossip.api import scopes
 from gossip.api.handler import RECEIVE
-from gossip.api.permissions import rights_of
+from gossip.api.scopes import rights_of
 from gossip.services import Change, Unavailable, Watch, WatchEnded
 from gossip.services.cluster import Mark, mark
 
@@ -218,7 +218,7 @@ class BlockingQuery:
         disconnect = asyncio.ensure_future(request.META.get(RECEIVE, loop.create_future)())
         disconnect.add_done_callback(lambda _: watch.end(WatchEnded("gone", "the client has gone")))
         try:
-            with permissions.while_valid(rights, watch):
+            with scopes.while_valid(rights, watch):
                 # For a single key, record the body's hash before the loop's first sleep. During
                 # that sleep, a value with the same version may arrive from another node, and only
                 # the hash would show the change.
@@ -229,7 +229,7 @@ class BlockingQuery:
                         break
                     concerns, known = result.concerns, result.hash
                     del result
-                    while changes := await permissions.batch(rights, "read", watch, deadline):
+                    while changes := await scopes.batch(rights, "read", watch, deadline):
                         if any(map(concerns, changes)) or loop.time() >= deadline:
                             break
                     # Free the changes, which would otherwise stay in memory during the next read.
@@ -246,7 +246,7 @@ class BlockingQuery:
         finally:
             disconnect.cancel()
         if rights.revoked.is_set():
-            raise Unavailable(permissions.REVOKED)
+            raise Unavailable(scopes.REVOKED)
         return result, index if is_known(result) else result.index_after(index)
 
     async def _outcome(self) -> Result | str:

@@ -11,9 +11,10 @@ from rest_framework.exceptions import ParseError
 from rest_framework.request import Request
 
 from gossip import services
-from gossip.api import parsers, permissions, throttling
-from gossip.api.permissions import AccessLevel, require_right, rights_of
+from gossip.api import parsers, scopes, throttling
+from gossip.api.access_rules import AccessLevel
 from gossip.api.responses import json_text
+from gossip.api.scopes import require_right, rights_of
 from gossip.consul.base import QueryView, UnsupportedFeature, integer
 from gossip.consul.blocking import SMALL, Concerns, any_change, require_complete
 from gossip.services import Absent, All, AtVersion, Change, ChangeKind, Condition, Entry, Present
@@ -148,7 +149,7 @@ class KvView(QueryView):
             yield b"[]"
 
     async def _pairs(self) -> AsyncIterator[bytes]:
-        async for step in permissions.slices(rights_of(self.request), prefix=self.key):
+        async for step in scopes.slices(rights_of(self.request), prefix=self.key):
             yield _items([_pair(entry) for entry in step])
 
     async def _names(self) -> AsyncIterator[bytes]:
@@ -175,7 +176,7 @@ class KvView(QueryView):
         rights, separator = rights_of(self.request), self.request.GET.get("separator", "")
         after: str | None = ""
         while after is not None:
-            steps, after = permissions.slices(rights, prefix=self.key, after=after), None
+            steps, after = scopes.slices(rights, prefix=self.key, after=after), None
             async for step in steps:
                 yield (names := [_name(entry.key, self.key, separator) for entry in step])
                 # Keys in one folder are all listed as that folder's name, such as `a/`. If the

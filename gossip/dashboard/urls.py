@@ -2,7 +2,8 @@
 
 from django.urls import path
 
-from gossip.api.permissions import AccessLevel, guarded
+from gossip.api.access_rules import AccessLevel
+from gossip.api.permissions import guarded
 from gossip.api.views.base import outside_transactions
 from gossip.dashboard import views
 

@@ -16,9 +16,10 @@ from django.core.handlers.asgi import ASGIHandler
 from django.urls import URLPattern, get_resolver, re_path
 
 from gossip.api import handler
+from gossip.api.access_rules import may_identify_user
 from gossip.api.batches import MAX_BATCH
 from gossip.api.middleware import PROBES, HostCheck, asked_host, is_allowed_host
-from gossip.api.permissions import guard_of, may_identify_user
+from gossip.api.permissions import guard_of
 from gossip.api.policies import has_policies
 from gossip.api.requests import bare_request
 from gossip.api.uploads import UploadBudget

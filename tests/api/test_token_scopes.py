@@ -11,7 +11,7 @@ from django.conf import settings
 from structlog.testing import capture_logs
 
 from gossip import services
-from gossip.api import permissions
+from gossip.api import scopes
 from gossip.api.handler import ApiHandler
 from gossip.conf import load
 from gossip.conf.tokens import TokensFile, tokens_file
@@ -180,7 +180,7 @@ async def test_removing_token_aborts_listing_in_progress(change: Callable[[str],
     followed = tokens_file(settings.GOSSIP)
     rights = followed and followed.find(b"shop")
     assert rights is not None
-    steps = permissions.slices(rights)
+    steps = scopes.slices(rights)
     await anext(steps)
     change(OTHER)
     with pytest.raises(services.Unavailable, match="removed"):

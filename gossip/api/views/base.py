@@ -14,8 +14,8 @@ from rest_framework.views import APIView
 
 from gossip import services
 from gossip.api import options
+from gossip.api.access_rules import AccessLevel
 from gossip.api.exceptions import EXPECTED, exception_handler
-from gossip.api.permissions import AccessLevel
 from gossip.api.responses import STALE, FirstRenderer, JSONRenderer, empty, json_text
 from gossip.services.cluster import mark
 

@@ -18,8 +18,9 @@ from rest_framework.serializers import Serializer
 
 from gossip import services
 from gossip.api import parsers, serializers
-from gossip.api.permissions import AccessLevel, require_right, rights_of
+from gossip.api.access_rules import AccessLevel
 from gossip.api.responses import success
+from gossip.api.scopes import require_right, rights_of
 from gossip.api.views.base import NodeView
 from gossip.core.health import Problem, kind_of
 from gossip.core.members.record import NATIVE

@@ -19,8 +19,8 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from gossip import services
-from gossip.api import batches, parsers, permissions, throttling, warnings
-from gossip.api.permissions import AccessLevel, require_right, require_unscoped, rights_of
+from gossip.api import batches, parsers, scopes, throttling, warnings
+from gossip.api.access_rules import AccessLevel
 from gossip.api.responses import (
     acknowledged,
     chunked,
@@ -31,6 +31,7 @@ from gossip.api.responses import (
     stream,
     success,
 )
+from gossip.api.scopes import require_right, require_unscoped, rights_of
 from gossip.api.serializers import ExportQuerySerializer, PageQuerySerializer
 from gossip.api.views.base import NodeView
 from gossip.core.errors import Incomplete, Unsure
@@ -62,7 +63,7 @@ class DataView(NodeView):
 
     async def get(self, request: Request) -> HttpResponseBase:
         """List keys and their values, sorted by key."""
-        found = permissions.slices(rights_of(request), **self.query.read(request), partial=True)
+        found = scopes.slices(rights_of(request), **self.query.read(request), partial=True)
         return stream(b'{"success":true,"data":{', await prefetch(found), _value_member, b"}}")
 
     async def post(self, request: Request) -> HttpResponseBase:
@@ -174,7 +175,7 @@ class StateView(NodeView):
         """List all entries with their versions; deleted keys have no value."""
         query = self.query.read(request)
         found = await prefetch(
-            permissions.slices(rights_of(request), **query, tombstones=True, partial=True)
+            scopes.slices(rights_of(request), **query, tombstones=True, partial=True)
         )
         # Read the key count for `dataCount` after `prefetch`, which may wait for the node's initial
         # sync. A count from before the sync wouldn't match the listing.
@@ -202,7 +203,7 @@ class ExportView(NodeView):
     async def get(self, request: Request) -> HttpResponseBase:
         """Export all entries and tombstones, in the format of an export file."""
         query = self.query.read(request)
-        found = await prefetch(permissions.slices(rights_of(request), **query, tombstones=True))
+        found = await prefetch(scopes.slices(rights_of(request), **query, tombstones=True))
         if not query["partial"]:
             _require_all_keys(await services.aoverview())
         return chunked(_lines(found), "application/x-ndjson")

@@ -11,7 +11,7 @@ from django.http.response import HttpResponseBase
 from rest_framework.request import Request
 
 import gossip
-from gossip.api.permissions import AccessLevel
+from gossip.api.access_rules import AccessLevel
 from gossip.api.responses import failure, json_text, own_sources
 from gossip.api.schema import document, omit_deprecated
 from gossip.api.serializers import SchemaQuerySerializer

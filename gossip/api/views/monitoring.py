@@ -9,8 +9,8 @@ from rest_framework.response import Response
 
 from gossip import services
 from gossip.api import metrics
+from gossip.api.access_rules import AccessLevel
 from gossip.api.exceptions import RETRY_AFTER
-from gossip.api.permissions import AccessLevel
 from gossip.api.responses import failure
 from gossip.api.views.base import NodeView
 from gossip.core.health import kind_of

@@ -11,8 +11,9 @@ from rest_framework.request import Request
 
 from gossip import services
 from gossip.api import events, messages, warnings
-from gossip.api.permissions import AccessLevel, require_right, rights_of
+from gossip.api.access_rules import AccessLevel
 from gossip.api.responses import Prefetched, empty, failure, retry_response, success
+from gossip.api.scopes import require_right, rights_of
 from gossip.api.serializers import (
     EventsQuerySerializer,
     MessagesQuerySerializer,

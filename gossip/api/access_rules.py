@@ -1,0 +1,283 @@
+"""Decides who may read, write and listen, from a request's token, origin and address.
+
+If the node has any tokens, writing requires one. Without tokens, only clients on this machine may
+write, and only if other machines can't reach the HTTP API. So a first try with curl just works, but
+a node that is exposed or behind a proxy isn't open to the world. Web pages from other origins may
+not write, even with a token, unless their origin is in `GOSSIP_CORS_ORIGINS`. Listening to messages
+follows the same rules as writing, because messages are meant for the cluster's own programs.
+
+Anyone may read, unless `GOSSIP_READ_ACCESS=token` or `GOSSIP_HTTP_ACCESS=local`. The exception is
+web pages from other origins. A browser hides the response from such a page, but the page can still
+tell whether a script or frame has loaded, which is enough to discover the names of keys. So the
+guard rejects reads that are cross-origin according to `Sec-Fetch-Site`, except for links and
+permitted CORS requests. Browsers send that header only over TLS and to loopback addresses, so
+responses to reads also have the `permissions.ISOLATION` headers, which make the browser itself
+block the load.
+"""
+
+import base64
+import binascii
+import hmac
+from collections.abc import Mapping
+from contextlib import suppress
+from enum import StrEnum, auto
+from typing import Final
+
+from django.conf import settings
+from django.http import HttpRequest
+from rest_framework.exceptions import NotAuthenticated, PermissionDenied
+
+from gossip.api import policies
+from gossip.api.exceptions import OutOfScope
+from gossip.api.middleware import is_allowed_host
+from gossip.api.scopes import check_unscoped, rights_of
+from gossip.conf import NodeSettings
+from gossip.conf.tokens import UNLIMITED, Right, Rights, tokens_file
+from gossip.core.errors import ConfigurationError
+from gossip.utils.client_identity import Client
+
+
+class AccessLevel(StrEnum):
+    """The access that a client needs to use one HTTP method of a route."""
+
+    PROBE = auto()
+    """Open to everyone, even to other machines when `GOSSIP_HTTP_ACCESS=local`."""
+    NOTHING = auto()
+    READ = auto()
+    """Read access. If the node requires a token for reads, any valid token is accepted.
+
+    A view that returns keys must then apply the token's scope.
+    """
+    READ_ALL = auto()
+    """Read access to everything.
+
+    If the node requires a token for reads, a token with a limited scope is rejected.
+    """
+    WRITE = auto()
+    WRITE_ALL = auto()
+    SEND = auto()
+    LISTEN = auto()
+    TAGS = auto()
+
+
+OPEN_LEVELS: Final = frozenset({AccessLevel.PROBE, AccessLevel.NOTHING})
+_UNSCOPED: Final = frozenset({AccessLevel.READ_ALL, AccessLevel.WRITE_ALL})
+READ_LEVELS: Final = frozenset({AccessLevel.READ, AccessLevel.READ_ALL})
+_REQUIRED_RIGHTS: Final[Mapping[AccessLevel, tuple[Right, ...]]] = {
+    AccessLevel.WRITE: ("write",),
+    # The `listen` right is enough here, because listeners may reply to queries.
+    AccessLevel.SEND: ("send", "listen"),
+    AccessLevel.LISTEN: ("listen",),
+    AccessLevel.TAGS: ("tags",),
+}
+
+
+def authorize(request: HttpRequest, need: AccessLevel, node: NodeSettings) -> Rights:
+    if need in OPEN_LEVELS:
+        return UNLIMITED
+    if need in READ_LEVELS:
+        rights = _reader_rights(request, node)
+    else:
+        rights = (
+            _listener_rights(request, node)
+            if need is AccessLevel.LISTEN
+            else _writer_rights(request, node)
+        )
+    if need in _UNSCOPED:
+        check_unscoped(rights)
+    if need in _REQUIRED_RIGHTS and not any(map(rights.has, _REQUIRED_RIGHTS[need])):
+        raise OutOfScope(f"Token '{rights.name}' lacks the right `{_REQUIRED_RIGHTS[need][0]}`")
+    return rights
+
+
+def _reader_rights(request: HttpRequest, node: NodeSettings) -> Rights:
+    if is_loaded_by_other_page(request) and not _may_use_cors(request, node):
+        raise PermissionDenied("Pages of other origins may not read: see GOSSIP_CORS_ORIGINS")
+    if not node.reads_need_token:
+        return UNLIMITED
+    token = _bearer(request) or _password(request)
+    if _is_one_of(token, node.api_tokens | node.read_tokens):
+        return UNLIMITED
+    if rights := _scoped_rights(token, node):
+        return rights
+    raise NotAuthenticated(
+        f"Reading needs a token of GOSSIP_API_TOKENS or GOSSIP_READ_TOKENS{_or_file(node)}, as"
+        f" bearer token or as the password of any user{_authorization_hint(request)}"
+    )
+
+
+def _listener_rights(request: HttpRequest, node: NodeSettings) -> Rights:
+    # Reject a page from another origin that loads the message stream as an image or a frame. Such
+    # requests have no `Origin` header. The page couldn't read the stream, but the request would
+    # count towards the node's limit on listeners.
+    if _is_cross_origin(request) and "Origin" not in request.headers:
+        raise PermissionDenied("Pages of other sites may not listen: see GOSSIP_CORS_ORIGINS")
+    try:
+        return _writer_rights(request, node)
+    except (NotAuthenticated, PermissionDenied) as refusal:
+        raise type(refusal)(f"Listening needs the right to write. {refusal.detail}") from None
+
+
+def _writer_rights(request: HttpRequest, node: NodeSettings) -> Rights:
+    """Authorize a write, and return the client's rights.
+
+    The token must be a bearer token. A Basic authentication password isn't enough, because browsers
+    add it automatically, even to requests from other sites.
+    """
+    origin = request.headers.get("Origin")
+    if origin is not None and not _is_allowed_origin(origin, request, node):
+        raise PermissionDenied(f"Pages of {origin} may not write: see GOSSIP_CORS_ORIGINS")
+    if not node.has_tokens:
+        _check_tokenless_write(request, node)
+        return UNLIMITED
+    token = _bearer(request)
+    if _is_one_of(token, node.api_tokens):
+        return UNLIMITED
+    if _is_one_of(token, node.read_tokens):
+        raise OutOfScope("This token can only read: writing needs one of GOSSIP_API_TOKENS")
+    if rights := _scoped_rights(token, node):
+        return rights
+    raise NotAuthenticated(
+        f"Writing needs a bearer token of GOSSIP_API_TOKENS{_or_file(node)}"
+        f"{_authorization_hint(request)}"
+    )
+
+
+def _check_tokenless_write(request: HttpRequest, node: NodeSettings) -> None:
+    if not (node.local_http or node.binds_itself or node.host_given or node.embedded):
+        raise PermissionDenied(
+            "This server does not tell where it listens: set HOST to the address that it binds,"
+            " or GOSSIP_API_TOKENS to write"
+        )
+    if not (node.local_http or node.bound_to_loopback):
+        why = "This site" if node.embedded else "This node (HOST, PUBLIC_URL, GOSSIP_PUBLIC_URL)"
+        raise PermissionDenied(
+            f"{why} may be reachable from other machines: set GOSSIP_API_TOKENS to write"
+        )
+    client = Client.of_request(request)
+    if not client.is_on_loopback:
+        raise PermissionDenied("Only this machine may write: set GOSSIP_API_TOKENS for others")
+    if not is_allowed_host(request.headers.get("Host"), node):
+        # `HostCheck` normally rejects this earlier, but a project may use other middleware.
+        raise PermissionDenied("This host is not ours: name it in GOSSIP_ALLOWED_HOSTS")
+    if client.is_forwarded:
+        raise PermissionDenied("This came through a proxy: set GOSSIP_API_TOKENS to write")
+
+
+def valid_token(request: HttpRequest, node: NodeSettings) -> policies.Token | None:
+    """Return the request's token if it is one of the node's tokens, or None otherwise.
+
+    Call this only after `RouteGuard` has allowed the request.
+    """
+    if (rights := _token_rights(_bearer(request) or _password(request), node)) is None:
+        return None
+    return policies.Token(rights.name, is_enforced=rights.scope == rights_of(request).scope)
+
+
+def may_identify_user(request: HttpRequest) -> bool:
+    """Return True if authenticating this request might query the project's user database.
+
+    A request with a session cookie might do so. So might one with any other cookie or an
+    `Authorization` header, which the project's authentication classes could use. These other
+    credentials are disregarded if the request has one of the node's bearer tokens.
+    """
+    if settings.SESSION_COOKIE_NAME in request.COOKIES:
+        return True
+    # Ignore an unreadable tokens file here. `RouteGuard` responds with an error if it needs the
+    # file.
+    with suppress(ConfigurationError):
+        if _token_rights(_bearer(request), settings.GOSSIP) is not None:
+            return False
+    return "Cookie" in request.headers or "Authorization" in request.headers
+
+
+def _token_rights(token: bytes, node: NodeSettings) -> Rights | None:
+    """Return the rights of a token, or None if it is not one of the node's tokens."""
+    if not token:
+        return None
+    is_unscoped = _is_one_of(token, node.api_tokens | node.read_tokens)
+    return UNLIMITED if is_unscoped else _scoped_rights(token, node)
+
+
+def _scoped_rights(token: bytes, node: NodeSettings) -> Rights | None:
+    file = tokens_file(node)
+    return file.find(token) if file else None
+
+
+def _or_file(node: NodeSettings) -> str:
+    return " or GOSSIP_TOKENS_FILE" if node.tokens_file else ""
+
+
+def is_loaded_by_other_page(request: HttpRequest) -> bool:
+    """Return True if the browser reports a cross-origin request, except a top-level navigation."""
+    return _is_cross_origin(request) and not _is_link(request)
+
+
+def _is_cross_origin(request: HttpRequest) -> bool:
+    # `same-site` is also a different origin: another port of this host, or another subdomain.
+    return request.headers.get("Sec-Fetch-Site") in {"cross-site", "same-site"}
+
+
+def _is_link(request: HttpRequest) -> bool:
+    """Whether the browser will show the response in a window of its own, not in a frame."""
+    navigates = request.headers.get("Sec-Fetch-Mode") == "navigate"
+    # The destination is `empty` if a service worker of the Django site forwarded the request.
+    return navigates and request.headers.get("Sec-Fetch-Dest") in {"document", "empty"}
+
+
+def _may_use_cors(request: HttpRequest, node: NodeSettings) -> bool:
+    """Return True if this cross-origin read is a CORS request from an accepted origin.
+
+    Browsers send `Origin` with a read only if it is a CORS request. A node that is embedded in a
+    Django site accepts any origin here, and leaves the decision to the site's CORS middleware.
+    """
+    origin = request.headers.get("Origin")
+    return origin is not None and (node.embedded or _is_allowed_origin(origin, request, node))
+
+
+def _is_allowed_origin(origin: str, request: HttpRequest, node: NodeSettings) -> bool:
+    # Treat the request's `Host` as our own origin. This is safe even if `Host` is an attacker's
+    # domain: a write must also have a bearer token, or pass the `Host` check in
+    # `_check_tokenless_write`.
+    #
+    # Always accept the `https` origin too, because a proxy that terminates TLS may not report the
+    # original scheme.
+    host = request.headers.get("Host", "")
+    own = {node.public_origin, f"{request.scheme}://{host}", f"https://{host}"}
+    return origin in node.cors_origins | own
+
+
+def _authorization_hint(request: HttpRequest) -> str:
+    """Return a suffix for an error message, explaining what is wrong with `Authorization`."""
+    match _authorization(request)[0]:
+        case "":
+            return ""
+        case "bearer":
+            return ", and this one is not among them"
+        case _:
+            return ": `Authorization` holds something else, perhaps the login of a proxy"
+
+
+def _bearer(request: HttpRequest) -> bytes:
+    scheme, given = _authorization(request)
+    return given.encode() if scheme == "bearer" else b""
+
+
+def _password(request: HttpRequest) -> bytes:
+    scheme, given = _authorization(request)
+    try:
+        return base64.b64decode(given.encode()).partition(b":")[2] if scheme == "basic" else b""
+    except binascii.Error:
+        return b""
+
+
+def _authorization(request: HttpRequest) -> tuple[str, str]:
+    """Split the `Authorization` header into its scheme, in lower case, and its credentials."""
+    scheme, _, given = request.headers.get("Authorization", "").partition(" ")
+    return scheme.lower(), given.strip()
+
+
+def _is_one_of(given: bytes, tokens: frozenset[str]) -> bool:
+    # Compare with every token instead of stopping at a match, to prevent timing attacks.
+    equal = [hmac.compare_digest(given, token.encode()) for token in tokens]
+    return any(equal)

@@ -1,14 +1,13 @@
 """Tests of which clients may write and read, with and without tokens."""
 
-import base64
-
 import httpx
 import pytest
 
 from gossip.api.handler import ApiHandler
 from gossip.api.schema import document
 from gossip.core.replica.entries import Entry
-from tests.api.conftest import Configure
+from tests.support.api_fixtures import Configure
+from tests.support.api_tokens import password
 from tests.support.asgi import ask, scope
 from tests.support.fake_node import FakeNode
 
@@ -230,10 +229,6 @@ READS = (
         if "get" in methods and path not in {*PROBES, "/gossip/messages"}
     ),
 )
-
-
-def password(token: str, user: str = "anybody") -> str:
-    return f"Basic {base64.b64encode(f'{user}:{token}'.encode()).decode()}"
 
 
 @pytest.fixture

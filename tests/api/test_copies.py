@@ -12,7 +12,7 @@ import pytest
 from gossip import services
 from gossip.core.errors import WriteRefused, WriteUnconfirmed
 from gossip.core.replica.entries import Entry
-from tests.api.conftest import Configure
+from tests.support.api_fixtures import Configure
 from tests.support.error_bodies import error_body
 from tests.support.fake_node import FakeNode
 

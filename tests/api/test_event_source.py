@@ -8,8 +8,8 @@ import pytest
 from gossip.api.handler import ApiHandler
 from gossip.host.application import NodeApplication
 from gossip.utils.asgi import Message, Scope
-from tests.api.conftest import Configure
-from tests.api.test_events import parse
+from tests.api.event_clients import parse
+from tests.support.api_fixtures import Configure
 from tests.support.asgi import Answer, ask, scope
 
 APP = "https://app.example"

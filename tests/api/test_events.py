@@ -1,10 +1,5 @@
 """`GET /gossip/events`."""
 
-import asyncio
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
-from typing import Any
-
 import httpx
 import pytest
 
@@ -14,71 +9,10 @@ from gossip.core.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
 from gossip.runtime.watch import QUEUED
 from gossip.runtime.watchers import WATCHERS
-from gossip.services import ChangeKind
-from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent
+from tests.api.event_clients import ALL, browsing, heard, parse
 from tests.support.asgi import ask, scope
 from tests.support.fake_node import ME, NOW, FakeNode
-from tests.support.waiting import DEADLINE, until
-
-ALL = frozenset(ChangeKind)
-
-
-def parse(text: bytes) -> list[ServerSentEvent]:
-    """Parse a stream with the Python client's reader, and return its events without comments."""
-    return [event for event in EventReader().read(text) if event.kind != COMMENT]
-
-
-class Browser:
-    """A fake ASGI client that keeps one request open and records the response."""
-
-    def __init__(self) -> None:
-        self.status = 0
-        self.headers: dict[str, str] = {}
-        self.body = b""
-        self.ended = False
-        self.leaves = asyncio.Event()
-
-    @property
-    def events(self) -> list[ServerSentEvent]:
-        return parse(self.body)
-
-    async def receive(self) -> dict[str, Any]:
-        if not self.headers and not self.status and not self.leaves.is_set():
-            return {"type": "http.request", "body": b"", "more_body": False}
-        await self.leaves.wait()
-        return {"type": "http.disconnect"}
-
-    async def send(self, message: Any) -> None:
-        if message["type"] == "http.response.start":
-            self.status = message["status"]
-            self.headers = {k.decode().lower(): v.decode() for k, v in message["headers"]}
-        else:
-            self.body += message.get("body", b"")
-            self.ended = not message.get("more_body", False)
-
-
-@asynccontextmanager
-async def browsing(
-    query: bytes = b"", last_id: str | None = None, *, path: bytes = b"/gossip/events"
-) -> AsyncIterator[Browser]:
-    """Open an event stream for the duration of the `async with` block, and then disconnect."""
-    browser = Browser()
-    headers = {} if last_id is None else {"last-event-id": last_id}
-    request = scope("GET", path, query=query, headers=headers)
-    task = asyncio.create_task(ApiHandler()(request, browser.receive, browser.send))
-    try:
-        await until(lambda: browser.body or task.done())
-        yield browser
-    finally:
-        browser.leaves.set()
-        async with asyncio.timeout(DEADLINE):
-            await task
-
-
-async def heard(browser: Browser, count: int) -> list[ServerSentEvent]:
-    """Wait for `count` events after the initial `hello` event, and return them."""
-    await until(lambda: browser.body.count(b"\n\n") > count)
-    return browser.events[1:]
+from tests.support.waiting import until
 
 
 async def test_stream_starts_with_hello_event_with_node_id_and_event_id(fake: FakeNode) -> None:

@@ -1,51 +1,18 @@
 """Tests of `GET /gossip/events?current=true`, which starts by listing the existing entries."""
 
 import random
-from collections.abc import AsyncIterator
-from typing import Any
 
 import httpx
 import pytest
 
-from gossip.api.events import stream
 from gossip.core.effects import Notice, NoticeKind
 from gossip.core.errors import Unavailable
 from gossip.core.replica.entries import Entry
 from gossip.runtime.interfaces import STEP
 from gossip.runtime.watch import QUEUED
-from gossipnode.client.sse import EventReader, ServerSentEvent
-from tests.api.test_events import ALL, browsing, heard
+from tests.api.event_clients import browsing, following, heard
 from tests.support.fake_node import FakeNode
 from tests.support.waiting import until
-
-
-class Follower:
-    """A client that builds a dict from an event stream, reading one piece for each `step` call."""
-
-    def __init__(self, pieces: AsyncIterator[bytes]) -> None:
-        self._pieces = pieces
-        self._reader = EventReader()
-        self.events: list[ServerSentEvent] = []
-        self.values: dict[str, Any] = {}
-        self.last = ""
-
-    async def step(self) -> None:
-        for event in self._reader.read(await anext(self._pieces)):
-            self.events.append(event)
-            self.last = event.kind
-            if event.kind == "data_set":
-                self.values[event.data["key"]] = event.data["value"]
-            elif event.kind == "data_deleted":
-                self.values.pop(event.data["key"], None)
-
-    async def finish(self) -> ServerSentEvent:
-        while self.last not in {"synced", "end"}:
-            await self.step()
-        return self.events[-1]
-
-
-def following(after: str | None = None, **options: Any) -> Follower:
-    return Follower(stream(ALL, options.pop("prefix", ""), after, current=True, **options))
 
 
 def fill(fake: FakeNode, count: int, value: bytes = b"1") -> None:

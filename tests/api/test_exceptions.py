@@ -4,7 +4,7 @@ import httpx
 import pytest
 
 from gossip.api.handler import ApiHandler
-from tests.api.conftest import Configure
+from tests.support.api_fixtures import Configure
 from tests.support.asgi import ask, scope
 from tests.support.error_bodies import error_body
 from tests.support.fake_node import FakeNode

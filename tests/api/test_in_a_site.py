@@ -67,8 +67,7 @@ django.setup()
 from django.core.management import call_command
 from django.test import AsyncClient
 from gossip.runtime import registry
-from tests.api.conftest import FakeHandle
-from tests.support.fake_node import NOW, FakeNode
+from tests.support.fake_node import NOW, FakeHandle, FakeNode
 
 async def ask(lines):
     fake = FakeNode()

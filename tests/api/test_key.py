@@ -5,7 +5,7 @@ import pytest
 
 from gossip.api.handler import ApiHandler
 from gossip.core.replica.entries import Entry
-from tests.api.conftest import Configure
+from tests.support.api_fixtures import Configure
 from tests.support.asgi import ask, scope
 from tests.support.error_bodies import error_body
 from tests.support.fake_node import NOW, FakeNode

@@ -6,7 +6,7 @@ import httpx
 import pytest
 
 from gossip.conf import load
-from tests.api.conftest import Configure
+from tests.support.api_fixtures import Configure
 from tests.support.fake_node import FakeNode
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port

@@ -10,9 +10,9 @@ import pytest
 
 from gossip.core.user_messages import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.services import LIMITS, LONGEST_WAIT, SendRefused
-from tests.api.conftest import Configure
-from tests.api.test_access import password
-from tests.api.test_events import browsing, heard, parse
+from tests.api.event_clients import browsing, heard, parse
+from tests.support.api_fixtures import Configure
+from tests.support.api_tokens import password
 from tests.support.fake_node import FakeNode
 from tests.support.loop_clock import advance_clock
 from tests.support.waiting import DEADLINE, until

@@ -15,7 +15,7 @@ from gossip.runtime.feed import RING
 from gossip.runtime.watch import QUEUED
 from gossip.runtime.watchers import WATCHERS
 from gossip.services import LIMITS
-from tests.api.conftest import Configure
+from tests.support.api_fixtures import Configure
 from tests.support.child_process import ROOT, run_python
 from tests.support.fake_node import FakeNode
 from tests.support.manual import text_of

@@ -6,17 +6,17 @@ import pytest
 from django.core.handlers.asgi import ASGIHandler
 
 from gossip.api.handler import ApiHandler
-from tests.api import test_routes
-from tests.api.conftest import Configure
-from tests.consul import test_access
+from tests.api import access_table
+from tests.support import consul_access_table
+from tests.support.api_fixtures import Configure
 from tests.support.asgi import ask, scope
 from tests.support.fake_node import FakeNode
 
 APP = "https://app.example"
-OPEN = (*test_routes.PROBES, "/favicon.ico")
+OPEN = (*access_table.PROBES, "/favicon.ico")
 READS = [
-    *(path for method, path, *_ in test_routes.REQUESTS if method == "GET" and path not in OPEN),
-    *(f"/v1/{path}" for method, path, _ in test_access.REQUESTS if method == "GET"),
+    *(path for method, path, *_ in access_table.REQUESTS if method == "GET" and path not in OPEN),
+    *(f"/v1/{path}" for method, path, _ in consul_access_table.REQUESTS if method == "GET"),
 ]
 
 

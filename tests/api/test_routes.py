@@ -1,9 +1,7 @@
 """Tests every route with each kind of token. Every route and method must be in `REQUESTS`."""
 
 import asyncio
-import hashlib
 from collections.abc import AsyncIterator, Iterator
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -19,84 +17,19 @@ from gossip.api.views.base import NodeView
 from gossip.conf.tokens import tokens_file
 from gossip.core.replica.entries import Entry
 from gossip.utils.asgi import Message
-from tests.api.conftest import Configure
+from tests.api.access_table import PROBES, REQUESTS, WRITE
+from tests.support.api_fixtures import Configure
+from tests.support.api_tokens import (
+    ANYBODY,
+    UNKNOWN,
+    table,
+    tokens,
+)
 from tests.support.asgi import ask, scope, stays_connected
 from tests.support.fake_node import FakeNode
 from tests.support.waiting import DEADLINE, eventually
 
-SCOPES = {
-    "empty": "",
-    "read": 'read = ["shop/"]',
-    "write": 'write = ["shop/"]',
-    "send": 'send = ["shop/"]',
-    "listen": 'listen = ["shop/"]',
-    "tags": 'tags = ["shop"]',
-    "other": 'write = ["x"]\nsend = ["x"]\nlisten = ["x"]\ntags = ["sho"]',
-}
-UNKNOWN = {"", "wrong"}
-UNSCOPED = {"api", "reader"}
-ANY_TOKEN = UNSCOPED | SCOPES.keys()
-ANYBODY = ANY_TOKEN | UNKNOWN
-MAY_LIST = UNSCOPED | {"read", "write", "other"}
-PROBES = ("/health", "/healthz", "/readyz", "/ws")
-FOR_ANY_TOKEN = (
-    *("/gossip/events", "/gossip/aside"),
-    *("/gossip/peers", "/gossip/tags", "/gossip/health", "/gossip/stats", "/metrics"),
-    *("/p2p/peers", "/p2p/stats", "/api/schema", "/api/docs", "/help"),
-)
-WRITE = b'{"key":"shop/k","value":1}'
-MESSAGE = b'{"topic":"shop/t","value":1}'
-
-REQUESTS: list[tuple[str, str, bytes, set[str]]] = [
-    *(("GET", each, b"", ANYBODY) for each in (*PROBES, "/favicon.ico")),
-    *(("GET", each, b"", ANY_TOKEN) for each in FOR_ANY_TOKEN),
-    *(("GET", f"/gossip/{each}", b"", MAY_LIST) for each in ("data", "state", "export")),
-    ("GET", "/", b"", UNSCOPED),
-    ("GET", "/gossip/history", b"", UNSCOPED),
-    ("GET", "/gossip/data/shop/k", b"", UNSCOPED | {"read", "write"}),
-    ("PUT", "/gossip/data/shop/k", b"1", {"api", "write"}),
-    ("DELETE", "/gossip/data/shop/k", b"", {"api", "write"}),
-    ("DELETE", "/gossip/aside/shop/k", b"", {"api", "write"}),
-    ("POST", "/gossip/data", WRITE, {"api", "write"}),
-    ("POST", "/gossip/data", b"key=shop/k&value=1", {"api", "write"}),
-    ("POST", "/gossip/batch", b'{"writes":[%b]}' % WRITE, {"api", "write"}),
-    ("POST", "/gossip/batch", b'{"writes":[{"key":"x","value":1},%b]}' % WRITE, {"api"}),
-    ("POST", "/gossip/batch", b'{"entries":[]}', {"api"}),
-    ("POST", "/gossip/batch", b'{"check":["shop/k"]}', {"api", "write"}),
-    ("POST", "/gossip/batch", b'{"check":["shop/k","x"]}', {"api"}),
-    ("DELETE", "/gossip/peers/0xa", b"", {"api"}),
-    ("PUT", "/gossip/tags/shop", b'"1"', {"api", "tags"}),
-    ("DELETE", "/gossip/tags/shop", b"", {"api", "tags"}),
-    ("GET", "/gossip/messages", b"", {"api", "listen", "other"}),
-    ("POST", "/gossip/messages", MESSAGE, {"api", "send"}),
-    ("POST", "/gossip/messages", b'{"topic":"shop/t","value":1,"wait":1}', {"api", "send"}),
-    ("POST", "/gossip/messages", b'{"messages":[{"topic":"x","value":1},%b]}' % MESSAGE, {"api"}),
-    ("POST", "/gossip/messages", b'{"topic":"_reply/1","value":1}', {"api"}),
-    (
-        "POST",
-        "/gossip/messages",
-        b'{"topic":"_reply/1","value":1,"to":"0xa"}',
-        {"api", "listen", "other"},
-    ),
-]
-"""Each row has a method, a path, a body, and the tokens that are allowed to make the request."""
-
-
-def table(name: str, rights: str) -> str:
-    """Return the TOML table for a tokens file entry whose secret is the same as its name."""
-    return f'[{name}]\nsha256 = "{hashlib.sha256(name.encode()).hexdigest()}"\n{rights}\n'
-
-
-@pytest.fixture
-def tokens(tmp_path: Path) -> dict[str, Any]:
-    file = tmp_path / "tokens.toml"
-    file.write_text("".join(table(*each) for each in SCOPES.items()))
-    return {
-        "tokens_file": file,
-        "api_tokens": frozenset({"api"}),
-        "read_tokens": frozenset({"reader"}),
-        "reads_need_token": True,
-    }
+__all__ = ["tokens"]
 
 
 async def status(

@@ -6,7 +6,7 @@ import pytest
 from gossip.api import events, messages
 from gossip.core.replica.entries import Entry
 from gossip.services import ChangeKind
-from tests.api.conftest import Configure
+from tests.support.api_fixtures import Configure
 from tests.support.fake_node import FakeNode
 
 LISTINGS = ("/gossip/data", "/gossip/state", "/gossip/export")

@@ -6,7 +6,7 @@ import httpx
 import pytest
 
 from gossip.services import WriteRefused
-from tests.api.conftest import Configure
+from tests.support.api_fixtures import Configure
 from tests.support.fake_node import FakeNode
 
 

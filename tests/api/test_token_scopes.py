@@ -17,10 +17,9 @@ from gossip.conf import load
 from gossip.conf.tokens import TokensFile, tokens_file
 from gossip.core.errors import ConfigurationError
 from gossip.core.replica.entries import Entry
-from tests.api.conftest import Configure
-from tests.api.test_events import Browser, heard
-from tests.api.test_events_current_keys import following
-from tests.api.test_routes import table
+from tests.api.event_clients import Browser, following, heard
+from tests.support.api_fixtures import Configure
+from tests.support.api_tokens import table
 from tests.support.asgi import scope
 from tests.support.fake_node import FakeNode
 from tests.support.multi_process_node import ScaledNode

@@ -10,8 +10,8 @@ import pytest
 from tests.benchmarks import chart, many, report, serf
 from tests.benchmarks.__main__ import CASES, main, write
 from tests.benchmarks.case import Figure, Unit, Values, with_range
-from tests.repository.test_documentation_links import is_current, links
 from tests.support.git_revision import ROOT
+from tests.support.manual_links import is_current, links
 
 RESULTS = {name: dict.fromkeys(case.figures, 1.0) for name, case in CASES.items()}
 

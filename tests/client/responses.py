@@ -31,3 +31,12 @@ def state(first: str, **values: Any) -> httpx.Response:
         for key, value in values.items()
     }
     return answer(200, {"success": True, "state": {"data": data}})
+
+
+def event(kind: str, number: int | None = None, **data: Any) -> bytes:
+    named = "" if number is None else f"id: e-{number}\n"
+    return f"{named}event: {kind}\ndata: {json.dumps(data)}\n\n".encode()
+
+
+def written(key: str, value: object, version: int, number: int) -> bytes:
+    return event("data_set", number, key=key, value=value, version=version)

@@ -11,8 +11,7 @@ from gossipnode.client import AnswerLost, Congested, Gap, Message, Unsupported, 
 from gossipnode.client.failover import NodeSelector
 from gossipnode.client.listen import QueryStream, Subscriber
 from gossipnode.client.retry import Attempts
-from tests.client.responses import answer, refused
-from tests.client.test_watch import event
+from tests.client.responses import answer, event, refused
 from tests.client.virtual import Clock, respond
 
 HELLO = b"event: hello\ndata: {}\n\n"

@@ -1,6 +1,5 @@
 """Tests `Watcher` without a network: its requests, and what it reports after reconnecting."""
 
-import json
 import logging
 import time
 from itertools import chain, repeat
@@ -20,7 +19,7 @@ from gossipnode.client.endpoints import KeyPage, Roster
 from gossipnode.client.failover import NodeSelector
 from gossipnode.client.watch import IDLE_TIMEOUT, Watcher, check_stream
 from gossipnode.client.watch_targets import KeysTarget, MembersTarget
-from tests.client.responses import URL, answer, refused, state
+from tests.client.responses import URL, answer, event, refused, state, written
 
 
 def follow(
@@ -29,15 +28,6 @@ def follow(
     clock = options.pop("clock", time.monotonic)
     keys = KeysTarget(prefix, current=current, exact=exact, clock=clock)
     return Watcher(keys, NodeSelector(nodes, clock), **options)
-
-
-def event(kind: str, number: int | None = None, **data: Any) -> bytes:
-    named = "" if number is None else f"id: e-{number}\n"
-    return f"{named}event: {kind}\ndata: {json.dumps(data)}\n\n".encode()
-
-
-def written(key: str, value: object, version: int, number: int) -> bytes:
-    return event("data_set", number, key=key, value=value, version=version)
 
 
 def connect(following: Watcher[Change], *, resumed: bool = False, number: int = 0) -> str | None:

@@ -9,7 +9,7 @@ from gossipnode.client.endpoints import KeyPage, Roster
 from gossipnode.client.failover import NodeSelector
 from gossipnode.client.watch import Watcher
 from gossipnode.client.watch_targets import KeysTarget, MembersTarget
-from tests.client.test_watch import event, written
+from tests.client.responses import event, written
 from tests.client.virtual import SILENT, Clock, respond
 
 OLD = (

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.api.conftest import client, configure, fake, node
+from tests.support.api_fixtures import client, configure, fake, node
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 

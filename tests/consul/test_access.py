@@ -12,27 +12,14 @@ from django.urls import include, path, resolve
 from gossip.api.parsers import MAX_BODY
 from gossip.consul import urls
 from gossip.core.replica.entries import Entry
-from tests.api.conftest import Configure
-from tests.api.test_routes import ANY_TOKEN, ANYBODY, MAY_LIST, UNKNOWN, UNSCOPED, tokens
+from tests.support.api_fixtures import Configure
+from tests.support.api_tokens import ANYBODY, UNKNOWN, tokens
 from tests.support.asgi import ask, scope
+from tests.support.consul_access_table import REQUESTS, WRITES
 from tests.support.fake_node import NOW, FakeNode
 
 __all__ = ["tokens"]
 
-READS = (
-    *("catalog/services", "catalog/service/a", "catalog/nodes"),
-    *("health/service/a", "health/state/any", "agent/members", "agent/self", "status/leader"),
-)
-WRITES = [("PUT", "kv/shop/k"), ("DELETE", "kv/shop/k"), ("DELETE", "kv/shop/?recurse")]
-REQUESTS = [
-    *(("GET", where, ANY_TOKEN) for where in (*READS, "session/list")),
-    *(("GET", f"kv/?{option}", MAY_LIST) for option in ("recurse", "keys")),
-    ("GET", "kv/shop/k", UNSCOPED | {"read", "write"}),
-    ("HEAD", "kv/shop/k?raw", UNSCOPED | {"read", "write"}),
-    *((method, where, {"api", "write"}) for method, where in WRITES),
-    ("DELETE", "kv/shop?recurse", {"api"}),
-]
-"""Each row has a method, a path, and the tokens that are allowed to make the request."""
 KEY = Entry("shop/k", 5, b"1")
 
 urlpatterns = [path("cluster/", include("gossip.consul.urls"))]

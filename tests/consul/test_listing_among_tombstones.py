@@ -5,7 +5,7 @@ import pytest
 from gossip import services
 from gossip.core.replica.entries import Entry
 from gossip.runtime.interfaces import STEP
-from tests.dashboard.test_folders import CountingNode
+from tests.support.counting_node import CountingNode
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ import httpx
 import pytest
 
 from gossip.core.replica.entries import Entry
-from tests.consul.test_access import READS
+from tests.support.consul_access_table import READS
 from tests.support.fake_node import FakeNode
 
 IGNORED = (

@@ -11,7 +11,6 @@ import pytest
 
 from gossip.consul import blocking
 from gossip.host.process import raise_limit
-from tests.host.test_stalled_clients import connect, peak, wait_until_idle
 from tests.support.cluster import Cluster
 from tests.support.event_streams import read_until, watchers
 from tests.support.multi_process_node import ScaledNode
@@ -19,6 +18,7 @@ from tests.support.node_client import Client
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port, free_ports
 from tests.support.raw_sockets import get, opened, read_answer
+from tests.support.stalled_clients import connect, peak, wait_until_idle
 from tests.support.waiting import eventually
 
 INDEX = "X-Consul-Index"

@@ -1,11 +1,10 @@
 """Contract tests for `NodeInterface`, which run against each of its implementations."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from itertools import product
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 import msgspec
 import pytest
@@ -23,77 +22,20 @@ from gossip.host.redis.client import open_redis
 from gossip.host.redis.lease import worker_address
 from gossip.host.redis.lease_election import LeaseElection
 from gossip.rpc.remote import RemoteNode
-from gossip.rpc.server import Address, RpcServer
+from gossip.rpc.server import Address
 from gossip.runtime.engine import Engine
-from gossip.runtime.interfaces import STEP, Hub, NodeInterface
+from gossip.runtime.interfaces import STEP, NodeInterface
 from gossip.runtime.listeners import Message, Topics
 from gossip.runtime.message_queue import SendRefused
 from gossip.runtime.watch import ChangeFilter, ChangeKind, WatchRefused
 from gossip.testing.engine import MemoryEngine
 from tests.support.fake_node import FakeNode
+from tests.support.node_interfaces import Subject, in_process, same_machine, socket_path
 from tests.support.redis_server import Valkey
-from tests.support.runtime_fakes import MemoryJournal, memory_components
+from tests.support.runtime_fakes import MemoryJournal
 from tests.support.waiting import until
 
-
-class Subject:
-    """The `NodeInterface` under test, with functions that pause and resume its commits."""
-
-    def __init__(
-        self,
-        interface: NodeInterface,
-        hold: Callable[[], None],
-        waiting: Callable[[], object],
-        release: Callable[[], None],
-        add_reason: Callable[[str], None],
-        hub: Hub | None = None,
-    ) -> None:
-        self.interface = interface
-        self.hub = hub
-        self.hold = hold
-        """Pause commits, so that later writes block until `release` is called."""
-        self.waiting = waiting
-        """Whether a write waits for its commit."""
-        self.release = release
-        """Commit the waiting writes."""
-        self.add_reason = add_reason
-        """Add a health reason to the process behind the interface."""
-
-    @classmethod
-    def on(cls, engine: Engine | MemoryEngine, journal: MemoryJournal) -> "Subject":
-        """Create a `Subject` for an engine that stores its entries in this journal."""
-
-        def hold() -> None:
-            journal.held = True
-
-        def release() -> None:
-            journal.held = False
-            journal.release()
-
-        def add_reason(reason: str) -> None:
-            if isinstance(engine, Engine):
-                engine.add_reason(reason)
-            else:
-                engine.reasons += (reason,)
-
-        return cls(engine.interface, hold, lambda: journal.waiting, release, add_reason, engine.hub)
-
-
-@asynccontextmanager
-async def in_process(
-    prepared: Callable[[Engine], Awaitable[None]] | None = None,
-) -> AsyncIterator[Subject]:
-    """The interface of a real node in the same process, with a store in memory."""
-    parts = memory_components()
-    engine = Engine(parts)
-    await engine.prepare()
-    if prepared is not None:
-        await prepared(engine)
-    await engine.begin()
-    made = Subject.on(engine, parts.journal)
-    yield made
-    made.release()
-    await engine.finish()
+__all__ = ["socket_path"]
 
 
 @asynccontextmanager
@@ -143,25 +85,6 @@ async def shared(server: Valkey, path: Path) -> AsyncIterator[Subject]:
 
 
 @asynccontextmanager
-async def same_machine(path: str) -> AsyncIterator[Subject]:
-    """The interface of another process on this machine, which reaches the node without Redis."""
-    async with in_process() as made:
-        rpc_server = RpcServer(made.hub, made.interface)
-        await rpc_server.open_socket(path)
-
-        async def find() -> Address:
-            return Address(path=path)
-
-        node = RemoteNode(find, "default")
-        await node.client.begin()
-        await node.client.wait_connected(30)
-        yield Subject(node, made.hold, made.waiting, made.release, made.add_reason)
-        made.release()
-        await node.close()
-        await rpc_server.close()
-
-
-@asynccontextmanager
 async def fake() -> AsyncIterator[Subject]:
     node = FakeNode()
 
@@ -169,13 +92,6 @@ async def fake() -> AsyncIterator[Subject]:
         node.set_overview(reasons=(reason,))
 
     yield Subject(node, node.gate.clear, lambda: node.waiting, node.gate.set, add_reason)
-
-
-@pytest.fixture
-def socket_path() -> Iterator[str]:
-    # Don't use `tmp_path`, which can exceed the 107-byte limit for the path of a Unix socket.
-    with TemporaryDirectory() as directory:
-        yield f"{directory}/door"
 
 
 @pytest_asyncio.fixture(params=["in_process", "shared", "same_machine", "in_a_test", "fake"])

@@ -1,7 +1,6 @@
 """The status page's listing of keys, grouped into folders."""
 
 import random
-from collections.abc import AsyncIterator
 
 import pytest
 from django.http import QueryDict
@@ -10,6 +9,7 @@ from gossip.core.replica.entries import Entry
 from gossip.dashboard import folders, queries
 from gossip.dashboard.queries import ROWS, PageParams
 from gossip.runtime.interfaces import STEP
+from tests.support.counting_node import CountingNode
 from tests.support.fake_node import NOW, FakeNode
 
 
@@ -39,21 +39,6 @@ async def test_pagination_lists_each_folder_and_key_exactly_once(
         name, slash, _ = key[len(prefix) :].partition("/")
         expected.add(prefix + name + slash if slash and not flat else key)
     assert sorted(await all_pages(PageParams("keys", prefix, flat=flat))) == sorted(expected)
-
-
-class CountingNode:
-    """Counts the entries that are read from the fake node."""
-
-    def __init__(self, fake: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.count, self._entries = 0, fake.entries
-        monkeypatch.setattr(fake, "entries", self.entries)
-
-    async def entries(
-        self, prefix: str = "", after: str = "", **hints: bool
-    ) -> AsyncIterator[list[Entry]]:
-        async for step in self._entries(prefix, after, **hints):
-            self.count += len(step)
-            yield step
 
 
 @pytest.mark.parametrize("name", ["k", "\U0010ffff\U0010ffff"])

@@ -18,18 +18,10 @@ from tests.support.marks import mostly_full
 from tests.support.node_process import NodeProcess, suspend
 from tests.support.ports import free_port
 from tests.support.python_process import Shell
-from tests.support.temporary_projects import Project
+from tests.support.temporary_projects import ADMIN, Project
 from tests.support.waiting import eventually
 
 WRITE = "services.set('k', {}).data"
-ADMIN = """
-INSTALLED_APPS += [f"django.contrib.{app}" for app in "admin auth contenttypes sessions messages".split()]
-MIDDLEWARE = [
-    "django.contrib.sessions.middleware.SessionMiddleware",
-    "django.contrib.auth.middleware.AuthenticationMiddleware",
-    "django.contrib.messages.middleware.MessageMiddleware",
-]
-"""  # noqa: E501
 
 
 @pytest.fixture

@@ -1,18 +1,15 @@
 """Tests that `rungossip` stays within its memory limit with 1,000 stalled or resetting clients."""
 
-import re
-import socket
-import struct
 from collections.abc import Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
 from gossip.host import process
-from tests.support.node_process import NodeProcess, cpu_seconds
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.waiting import eventually
+from tests.support.stalled_clients import connect, peak, wait_until_idle
 
 pytestmark = pytest.mark.full
 
@@ -71,39 +68,6 @@ def write_and_send(node: NodeProcess, count: int) -> None:
     for key in range(count):
         assert node.client.request("PUT", f"/gossip/data/{key}", VALUE, **HEADERS).status == 201
         assert node.client.request("POST", "/gossip/messages", message, **HEADERS).status == 202
-
-
-def connect(port: int, request: bytes) -> socket.socket:
-    """Connect and send as much of the request as the kernel accepts. Closing sends a TCP reset."""
-    client = socket.socket()
-    # Use a small window and small segments, so that the kernel buffers little of the response and
-    # the node has to hold the rest.
-    client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4_096)
-    if request.startswith(b"GET"):
-        client.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 536)
-    client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-    client.settimeout(30)
-    client.connect(("127.0.0.1", port))
-    with suppress(ConnectionError):
-        client.send(request)
-    return client
-
-
-def wait_until_idle(node: NodeProcess) -> None:
-    used = [-1.0] * 10
-
-    def rests() -> bool:
-        used.append(cpu_seconds(node.pid))
-        return used[-1] - used[-10] < 0.015
-
-    eventually(node.client.is_ready)
-    eventually(rests)
-
-
-def peak(node: NodeProcess) -> int:
-    found = re.search(r"VmHWM:\s*(\d+) kB", Path(f"/proc/{node.pid}/status").read_text())
-    assert found is not None
-    return int(found[1]) * 1_024
 
 
 @pytest.mark.parametrize("kind", KINDS)

@@ -5,16 +5,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.integration.node_settings import SETTINGS
 from tests.support.cluster import Cluster
 from tests.support.manual_shell import CheckoutShell
 from tests.support.multi_process_node import Mixed
 from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port
-
-# Run anti-entropy often, so that a lost push is repaired while a test waits for it. Timeouts keep
-# their defaults, so a test that detects a crash within seconds shows that the nodes noticed the
-# broken connections.
-SETTINGS = {"GOSSIP_INTERVAL": "500"}
 
 
 @pytest.fixture(scope="module")

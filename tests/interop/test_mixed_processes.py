@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.cluster.test_delete_before_key_arrives import batch_delete
 from tests.support.earlier_releases import RELEASE_0_8, checkout, run_from
 from tests.support.multi_process_node import ScaledNode
+from tests.support.node_client import batch_delete
 
 pytestmark = pytest.mark.full
 

@@ -20,9 +20,8 @@ from gossip.signals import (
     send_messages,
 )
 from gossip.testing import MemoryNode, memory_node
-from tests.api.conftest import FakeHandle
 from tests.stores.databases import database_at
-from tests.support.fake_node import FakeNode
+from tests.support.fake_node import FakeHandle, FakeNode
 from tests.support.waiting import DEADLINE, until
 
 

@@ -5,7 +5,7 @@ from itertools import product
 import pytest
 import yaml
 
-from tests.repository.test_packaging import PYTHONS, pinned, supported
+from tests.repository.declared_versions import PYTHONS, pinned, supported
 from tests.simulation import prove_new_seeds
 from tests.support.git_revision import ROOT
 

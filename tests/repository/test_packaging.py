@@ -1,41 +1,10 @@
 """Checks the pinned dependencies for each supported Python version, and the package's files."""
 
-import tomllib
-from pathlib import Path
-
 import pytest
-from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
+from tests.repository.declared_versions import PYPROJECT, PYTHONS, ROOT, pinned, read, supported
 from tests.support.marks import quick_subjects
-
-ROOT = Path(__file__).parents[2]
-PYPROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
-CLASSIFIERS = PYPROJECT["project"]["classifiers"]
-
-
-def supported(kind: str) -> list[str]:
-    """Return the version numbers in the classifiers that start with `kind`."""
-    endings = [line.removeprefix(f"{kind} :: ") for line in CLASSIFIERS if line.startswith(kind)]
-    return [ending for ending in endings if "." in ending]
-
-
-PYTHONS = supported("Programming Language :: Python")
-
-
-def read(pattern: str, python: str) -> list[Requirement]:
-    """Return the requirements in the matching files that apply to this Python version."""
-    lines = [line for file in ROOT.glob(pattern) for line in file.read_text().splitlines()]
-    found = [Requirement(line) for line in lines if line[:1].isalnum()]
-    environment = {"python_version": python, "python_full_version": f"{python}.0"}
-    return [one for one in found if one.marker is None or one.marker.evaluate(environment)]
-
-
-def pinned(python: str) -> dict[str, str]:
-    """Return the pinned version of each package for this Python version."""
-    return {
-        pin.name: str(pin.specifier).removeprefix("==") for pin in read("constraints.txt", python)
-    }
 
 
 @pytest.mark.parametrize("python", PYTHONS)

@@ -7,8 +7,7 @@ import pytest
 import pytest_asyncio
 from structlog.testing import capture_logs
 
-from gossip.core.config import Config
-from gossip.core.effects import Dial, Effect, Send
+from gossip.core.effects import Effect, Send
 from gossip.core.errors import ConfigurationError, WriteRefused, WriteUnanswered
 from gossip.core.events import (
     CommitFailed,
@@ -20,78 +19,23 @@ from gossip.core.events import (
     StopRequested,
     WriteRequested,
 )
-from gossip.core.members.record import PeerRecord
-from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
-from gossip.runtime.engine import Engine, EngineComponents, Loaded
-from gossip.runtime.history import Record
-from gossip.runtime.interfaces import EpochOver, Hub
+from gossip.runtime.engine import Engine, Loaded
+from gossip.runtime.interfaces import EpochOver
 from gossip.runtime.registry import running
+from tests.runtime.engine_with_fakes import PEER, SLICES, MemoryPast, World
 from tests.support.runtime_fakes import (
     MemoryJournal,
     MemoryWire,
-    Script,
-    ScriptedNode,
     explode,
-    no_fetcher,
     writing,
 )
 from tests.support.waiting import DEADLINE, until
-
-PEER = PeerRecord(node_id="p")
-SLICES = ((Entry("a", 1, b"1"), Entry("b", 1, b"2")), (Entry("c", 1, b"3"),))
-
-
-class MemoryPast:
-    """A store with two chunks of entries and a peer. It records the threads that read it."""
-
-    def __init__(self) -> None:
-        self.threads: set[int] = set()
-        self.sync_status = SyncStatus()
-
-    def load(self) -> Iterator[Restored | Loaded]:
-        loaded = Loaded(Started(7, (PEER,), self.sync_status, ()), (Record(5, 1, "stopped"),))
-        for step in (*map(Restored, SLICES), loaded):
-            self.threads.add(threading.get_ident())
-            yield step
 
 
 def load_damaged_database() -> Iterator[Restored]:
     yield Restored(SLICES[0])
     raise ConfigurationError("the database is damaged")
-
-
-async def nobody(dial: Dial, hub: Hub) -> None:
-    await asyncio.Event().wait()
-
-
-class World:
-    """An engine with a fake node, journal and database."""
-
-    def __init__(self, script: Script = writing) -> None:
-        self.node = ScriptedNode(script)
-        self.journal = MemoryJournal()
-        self.stored_state = MemoryPast()
-        self.parts = EngineComponents(
-            config=Config(node_id="me", public_key="", gossip_endpoint=None, api_endpoint=""),
-            node=self.node,
-            load=self.stored_state.load,
-            journal=self.journal,
-            dialer=nobody,
-            fetcher=no_fetcher,
-        )
-        self.engine = Engine(self.parts)
-
-    async def start(self) -> None:
-        await self.engine.prepare()
-        await self.engine.begin()
-
-    async def pending_write(self) -> asyncio.Task:
-        """Start a write, and return its task once the write is waiting for the paused journal."""
-        self.journal.held = True
-        write = asyncio.create_task(self.engine.interface.write("k", b"1"))
-        await until(lambda: self.journal.waiting)
-        return write
 
 
 @pytest_asyncio.fixture

@@ -16,14 +16,10 @@ from gossip.runtime.watch import (
     WatchRefused,
 )
 from gossip.runtime.watchers import INTERNAL, WATCHERS, WatchCounts
+from tests.runtime.queue_readers import EVERYTHING, begin
 from tests.support.waiting import DEADLINE, until
 
 JOINED = Notice(NoticeKind.PEER_JOINED, "0xpeer", "ws://peer/ws")
-EVERYTHING = ChangeFilter()
-
-
-def begin(feed: Feed, interest: ChangeFilter = EVERYTHING, after: str | None = None) -> Watch:
-    return feed.watch(interest, after, asyncio.get_running_loop())
 
 
 def written(number: int, value: bytes | None = b"1") -> Entry:

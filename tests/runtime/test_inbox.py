@@ -11,6 +11,7 @@ from gossip.core.events import (
     WriteRequested,
 )
 from gossip.runtime.inbox import AHEAD_OF_TIMERS, Inbox
+from tests.runtime.queue_readers import drain
 
 
 class Frames:
@@ -40,13 +41,6 @@ def write(number: int) -> WriteRequested:
 
 def links(events: list[Event]) -> list[int]:
     return [event.link for event in events if isinstance(event, FrameReceived)]
-
-
-def drain(inbox: Inbox) -> list[Event]:
-    events = []
-    while (event := inbox.next()) is not None:
-        events.append(event)
-    return events
 
 
 def test_connections_are_served_round_robin() -> None:

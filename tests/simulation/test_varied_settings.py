@@ -16,8 +16,8 @@ from gossip.sim.history import FaultKind
 from gossip.sim.invariants import InvariantBroken
 from gossip.sim.judge.agreement import Configured
 from tests.simulation import member_faults, proving
+from tests.simulation.histories import Tale
 from tests.simulation.member_judge import Deadlines
-from tests.simulation.test_consistency_checker import Tale
 from tests.simulation.troubles import CALM, troubles
 from tests.simulation.varied_settings import PROFILES, Configure, Variables, choose_settings
 

@@ -28,7 +28,7 @@ from gossip.stores.rows import entry_to_row, upsert_entries
 from gossip.stores.sync_status import write_sync_status
 from tests.stores import exports
 from tests.stores.databases import execute
-from tests.stores.test_journal import running
+from tests.stores.journals import running
 
 A, K, Z = (Entry(key, 5, b'{"b":1,"a":2}', 900, 7, "me") for key in "akz")
 ANYWHERE = [

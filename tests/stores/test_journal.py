@@ -1,8 +1,7 @@
 """`DatabaseJournal` with a real database: failures, takeovers and group commit."""
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -18,8 +17,7 @@ from gossip.runtime.history import Record
 from gossip.runtime.interfaces import EpochOver
 from gossip.stores import journal as module
 from gossip.stores import transactions
-from gossip.stores.journal import DatabaseJournal
-from gossip.stores.loading import begin_epoch, load_entries
+from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import upsert_entries
 from tests.stores.databases import (
     every_connection,
@@ -27,53 +25,13 @@ from tests.stores.databases import (
     locked,
     paused_transactions,
 )
+from tests.stores.journals import Answers, opened, running, stored
 from tests.support.waiting import DEADLINE, until
 
 
 def large(key: str, version: int = 1) -> Entry:
     """An entry too large for the pages that the database already has."""
     return Entry(key, version, b'"%b"' % (b"x" * 100_000))
-
-
-async def stored(alias: str) -> dict[str, Entry]:
-    batches = await asyncio.to_thread(lambda: list(load_entries(alias=alias)))
-    return {entry.key: entry for batch in batches for entry in batch}
-
-
-class Answers:
-    def __init__(self) -> None:
-        self.committed: list[int] = []
-        self.failed: dict[int, str] = {}
-
-    def __len__(self) -> int:
-        return len(self.committed) + len(self.failed)
-
-    def took(self, requests: tuple[RequestId, ...]) -> None:
-        self.committed += requests
-
-    def refused(self, requests: tuple[RequestId, ...], detail: str) -> None:
-        self.failed |= dict.fromkeys(requests, detail)
-
-    async def wait(self, count: int) -> None:
-        await until(lambda: len(self) >= count)
-
-
-async def opened(alias: str, answers: Answers, bound: int = module.BOUND) -> DatabaseJournal:
-    """Open the journal of a new epoch."""
-    life = await asyncio.to_thread(begin_epoch, "me", 1, alias=alias)
-    return DatabaseJournal(
-        answers.took, answers.refused, epoch=life.epoch, alias=alias, bound=bound, node_id="me"
-    )
-
-
-@asynccontextmanager
-async def running(alias: str) -> AsyncIterator[tuple[DatabaseJournal, Answers]]:
-    answers = Answers()
-    journal = await opened(alias, answers)
-    try:
-        yield journal, answers
-    finally:
-        await journal.close()
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ from gossip.core.replica.entries import Entry
 from gossip.stores import journal as hanging
 from gossip.stores.journal import HANG_POLLS, Watchdog
 from tests.stores.databases import locked
-from tests.stores.test_journal import running, stored
+from tests.stores.journals import running, stored
 from tests.support.waiting import until
 
 

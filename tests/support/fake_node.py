@@ -18,7 +18,7 @@ from gossip.core.user_messages import DeliveredMessage, Outgoing
 from gossip.runtime.feed import Feed
 from gossip.runtime.history import History, Record
 from gossip.runtime.instruments import Vitals
-from gossip.runtime.interfaces import STEP
+from gossip.runtime.interfaces import STEP, Hub
 from gossip.runtime.listeners import Listener, Listeners, Topics
 from gossip.runtime.message_queue import SendRefused
 from gossip.runtime.watch import ChangeFilter, Watch
@@ -302,3 +302,15 @@ class FakeNode:
     def set_overview(self, **fields: object) -> None:
         """Set fields of the result of `overview`."""
         self._overview = msgspec.structs.replace(self._overview, **fields)
+
+
+class FakeHandle:
+    """What the registry holds for a `FakeNode`."""
+
+    def __init__(self, fake: FakeNode) -> None:
+        self.interface = fake
+        self.reasons: tuple[str, ...] = ()
+
+    @property
+    def hub(self) -> Hub:
+        raise NotImplementedError("nobody dials this node")

@@ -7,11 +7,11 @@ from collections.abc import Iterable
 from typing import Any
 
 from gossip.core.effects import Effect
-from gossip.core.members.record import PeerRecord
+from gossip.core.members.record import MESH, NATIVE, PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
 from tests.support.core_harness import ME, Subject, sent
-from tests.support.frames import WALL, Frame, exchange, parts, record, row, rows
+from tests.support.frames import WALL, Frame, exchange, join, parts, record, root, row, rows
 
 SUSPECTED, DEAD, FORGOTTEN = 1, 2, 3
 """Member statuses, as the numbers that are added to a membership entry's version."""
@@ -22,6 +22,7 @@ GONE = MINUTE + 3 * DAY
 """How many milliseconds a node keeps the entry of a member that has left."""
 SENDER_LINK = 1
 """The connection on which a fake peer sends entries about other members."""
+CURRENT = {"capabilities": (NATIVE, MESH)}
 
 
 def quiet(**changes: Any) -> Subject:
@@ -90,3 +91,13 @@ def accuse(subject: Subject, verdict: int = SUSPECTED) -> list[Effect]:
 def own_row(subject: Subject) -> Frame:
     """Return the node's own entry in its member table."""
     return table(subject)[ME]
+
+
+def linked(count: int, subject: Subject | None = None) -> Subject:
+    subject = subject or quiet()
+    for link in range(1, count + 1):
+        frame = join(f"n{link}", **CURRENT)
+        frame["data"]["root"] = root(0, 0) | {"stage": "searching"}
+        subject.accept(link)
+        subject.receive(link, frame)
+    return subject

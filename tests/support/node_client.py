@@ -2,6 +2,7 @@
 
 import http.client
 import itertools
+import json
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -202,3 +203,10 @@ class Peer:
                 self._connection.recv(timeout=DEADLINE)
         except ConnectionClosed as closed:
             return closed.rcvd.code if closed.rcvd is not None else 1006
+
+
+def batch_delete(client: Client, key: str) -> int:
+    """Delete a key in a batch, and return the version in its result."""
+    body = json.dumps({"writes": [{"key": key, "delete": True}]}).encode()
+    [result] = client.request("POST", "/gossip/batch", body).json["results"]
+    return result["version"]

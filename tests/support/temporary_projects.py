@@ -22,6 +22,27 @@ DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": BASE_DI
 TEMPLATES = [{"BACKEND": "django.template.backends.django.DjangoTemplates", "APP_DIRS": True}]
 """
 
+ADMIN = """
+INSTALLED_APPS += [f"django.contrib.{app}" for app in "admin auth contenttypes sessions messages".split()]
+MIDDLEWARE = [
+    "django.contrib.sessions.middleware.SessionMiddleware",
+    "django.contrib.auth.middleware.AuthenticationMiddleware",
+    "django.contrib.messages.middleware.MessageMiddleware",
+]
+"""  # noqa: E501
+
+SITE = {
+    "asgi.py": """
+from django.core.asgi import get_asgi_application
+import gossip
+application = gossip.embed(get_asgi_application())
+""",
+    "urls.py": """
+from django.urls import include, path
+urlpatterns = [path("", include("gossip.urls"))]
+""",
+}
+
 
 def append_to_files(directory: Path, files: Mapping[str, str]) -> None:
     """Append each text and a newline to the named file, which is created if necessary."""

@@ -1,14 +1,12 @@
 """Connecting to a name with several addresses: one that works is enough."""
 
-import asyncio
 import ssl
 import time
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, suppress
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from websockets.asyncio.server import ServerConnection, serve
+from websockets.asyncio.server import ServerConnection
 from websockets.http11 import Request, Response
 
 from gossip.core.effects import Dial, Fetch
@@ -17,51 +15,15 @@ from gossip.runtime.interfaces import DialRefused
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.fetcher import HttpFetcher
 from gossip.transport.resolver import Resolver
-from gossip.transport.tls import PeerTls
 from tests.support.certificate import certified
-from tests.support.fake_hub import Link, Listening
+from tests.support.fake_hub import Listening
 from tests.support.fake_resolver import leading_to, silent
 from tests.support.ports import free_port
 from tests.support.raw_http_server import http_peer, sized
-from tests.support.waiting import DEADLINE, until
+from tests.support.waiting import DEADLINE
+from tests.transport.loopback_links import HERE, linked, node
 
-HERE = "127.0.0.1"
 THERE = "127.0.9.2"
-
-
-@asynccontextmanager
-async def node(address: str, port: int = 0, **options: object) -> AsyncIterator[int]:
-    """Run a WebSocket server that keeps connections open, and yield its port."""
-
-    async def stay(connection: ServerConnection) -> None:
-        await connection.wait_closed()
-
-    async with serve(stay, address, port, **options) as server:  # type: ignore[arg-type]
-        yield server.sockets[0].getsockname()[1]
-
-
-@asynccontextmanager
-async def linked(
-    resolver: Resolver,
-    port: int,
-    host: str = "all.example",
-    *,
-    tls: PeerTls | None = None,
-    **options: float,
-) -> AsyncIterator[Link]:
-    """Connect to this host name, and yield the open link."""
-    hub = Listening()
-    dial = Dial(f"ws{'s' if tls else ''}://{host}:{port}/ws", loopback_allowed=True)
-    serving = asyncio.create_task(WebsocketDialer(resolver, tls, **options)(dial, hub))
-    try:
-        await until(lambda: hub.links or serving.done())
-        if not hub.links:
-            serving.result()
-        yield hub.links[0]
-    finally:
-        serving.cancel()
-        with suppress(asyncio.CancelledError, DialRefused):
-            await serving
 
 
 async def refusal(

@@ -1,7 +1,6 @@
 """Tests `HttpFetcher` against a real HTTP server."""
 
 import asyncio
-import ipaddress
 import socket
 import struct
 from collections.abc import Callable
@@ -12,26 +11,14 @@ from gossip.conf.parsers import HostRule
 from gossip.core.effects import Fetch
 from gossip.runtime.interfaces import FetchRefused
 from gossip.transport.fetcher import READ_SIZE, HttpFetcher
-from gossip.transport.resolver import Candidates, Resolver
+from gossip.transport.resolver import Resolver
 from tests.support.loop_clock import advance_clock
 from tests.support.ports import free_port
 from tests.support.raw_http_server import answer, chunked, chunks, http_peer, sized
 from tests.support.waiting import DEADLINE, until
+from tests.transport.fetching import BODY, MOST, Pinned
 
-BODY = b'{"data":{}}'
 CHUNKED = "Transfer-Encoding: chunked"
-MOST = 1_000
-
-
-class Pinned(Resolver):
-    """Resolves every name to the same addresses."""
-
-    def __init__(self, *addresses: str) -> None:
-        super().__init__()
-        self._addresses = [ipaddress.ip_address(address) for address in addresses]
-
-    async def __call__(self, host: str, *, loopback_allowed: bool) -> Candidates:
-        return Candidates(list(self._addresses), [])
 
 
 def fetch(port: int, host: str = "127.0.0.1", *, loopback_allowed: bool = True) -> Fetch:

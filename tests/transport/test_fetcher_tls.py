@@ -10,7 +10,7 @@ from gossip.runtime.interfaces import FetchRefused
 from gossip.transport.fetcher import HttpFetcher
 from tests.support.certificate import certified
 from tests.support.raw_http_server import http_peer, sized
-from tests.transport.test_fetcher import BODY, MOST, Pinned
+from tests.transport.fetching import BODY, MOST, Pinned
 
 
 @pytest.fixture

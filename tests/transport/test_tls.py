@@ -29,7 +29,7 @@ from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.raw_http_server import http_peer, sized
 from tests.support.waiting import eventually, until
-from tests.transport.test_connecting import HERE, linked, node
+from tests.transport.loopback_links import HERE, linked, node
 
 
 def serving(file: Path) -> ssl.SSLContext:

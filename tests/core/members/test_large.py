@@ -13,15 +13,16 @@ from gossip.core.limits import Limits
 from gossip.core.members.failure_detector import MAX_HELPERS
 from gossip.core.members.member_list import OLDER_MESH_DEGREE
 from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
-from gossip.core.members.record import MESH, NATIVE
 from gossip.core.members.sizes import CROWDED_DEGREE
 from gossip.core.replica.sync_status import NEW
 from tests.support.core_harness import BOOTSTRAP, Subject, closed, dials, pushed, pushes, sent
-from tests.support.frames import WALL, endpoint, join, record, root, row
+from tests.support.frames import WALL, endpoint, join, record, row
 from tests.support.member_table import (
+    CURRENT,
     GONE,
     death,
     deliver_rows,
+    linked,
     listening,
     pushed_rows,
     quiet,
@@ -29,7 +30,6 @@ from tests.support.member_table import (
 )
 
 FULL_MESH_DEGREE = Limits().full_mesh
-CURRENT = {"capabilities": (NATIVE, MESH)}
 HOUR = 3_600_000
 
 
@@ -41,16 +41,6 @@ def among(count: int, *, older: int = 0) -> Subject:
     members += [record(f"old{number}") for number in range(older)]
     for first in range(0, count, 100):
         deliver_rows(subject, *map(row, members[first : first + 100]))
-    return subject
-
-
-def linked(count: int, subject: Subject | None = None) -> Subject:
-    subject = subject or quiet()
-    for link in range(1, count + 1):
-        frame = join(f"n{link}", **CURRENT)
-        frame["data"]["root"] = root(0, 0) | {"stage": "searching"}
-        subject.accept(link)
-        subject.receive(link, frame)
     return subject
 
 

@@ -3,12 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.effects import Effect, NotifyWatchers
 from gossip.core.events import KeyWrite
 from gossip.core.limits import Limits
 from gossip.core.replica.conditions import Absent, AtVersion
 from gossip.core.replica.entries import MOST_AHEAD, Entry
-from tests.core.replica.test_owned_keys import KEY, write
+from tests.core.replica.batch_writes import shown, written
+from tests.core.replica.owned_keys import KEY, write
 from tests.support.core_handshake import Meeting, rules
 from tests.support.core_harness import Subject, commits, mesh, pushed, replies, stored
 from tests.support.frames import WALL, entry
@@ -27,17 +27,6 @@ def refusal(subject: Subject, *writes: KeyWrite | Entry) -> tuple[str | None, st
     assert commits(effects) == []
     [reply] = replies(effects)
     return reply.refused, reply.key
-
-
-def written(subject: Subject, *writes: KeyWrite | Entry) -> list[Effect]:
-    request, effects = subject.begin_batch(*writes)
-    return effects + subject.commit(request)
-
-
-def shown(effects: list[Effect]) -> list[tuple[str, bytes | None]]:
-    return [
-        (each.entry.key, each.entry.value) for each in effects if isinstance(each, NotifyWatchers)
-    ]
 
 
 def test_batch_is_committed_and_becomes_visible_atomically() -> None:

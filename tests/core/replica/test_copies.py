@@ -5,67 +5,31 @@ from typing import Any
 
 import pytest
 
-from gossip.core.effects import Commit, Effect, Reply
+from gossip.core.effects import Effect, Reply
 from gossip.core.events import (
     Copies,
     KeyWrite,
     LinkBlocked,
     LinkId,
     LinkWritable,
-    RequestId,
     Started,
     StopRequested,
 )
 from gossip.core.limits import Limits
-from gossip.core.members.record import CONFIRMS, NATIVE
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW
+from tests.core.replica.confirmed_writes import (
+    CURRENT,
+    answer,
+    ask,
+    cluster,
+    kept_keys,
+    requests,
+    said,
+    write,
+)
 from tests.support.core_harness import Subject, bootstrapped, commits, pushed, replies, sent
 from tests.support.frames import WALL, Frame, entry, exchange, record, row, rows, sync, wire
-
-CURRENT = (NATIVE, CONFIRMS)
-ONE = KeyWrite("k", b"1")
-
-
-def cluster(size: int = 2, **changes: Any) -> Subject:
-    """Return a node with peers a, b, … on connections 1, 2, …, which support write confirmation."""
-    subject = Subject(**changes)
-    for link, peer in enumerate("abcdef"[:size], 1):
-        subject.joined(link, peer, capabilities=CURRENT)
-    subject.wait(0.1)
-    return subject
-
-
-def ask(subject: Subject, copies: Copies, *writes: KeyWrite | Entry) -> list[Effect]:
-    return subject.begin_batch(*(writes or (ONE,)), copies=copies)[1]
-
-
-def requests(effects: Iterable[Effect]) -> list[RequestId]:
-    return [effect.request for effect in effects if isinstance(effect, Commit)]
-
-
-def write(subject: Subject, copies: Copies, *writes: KeyWrite | Entry) -> list[Effect]:
-    """Ask for a write, and commit it."""
-    [request] = requests(ask(subject, copies, *writes))
-    return subject.commit(request)
-
-
-def said(effects: Iterable[Effect], link: int, kind: str) -> list[Frame]:
-    exchanges = (frame["data"] for frame in sent(effects, link))
-    return [data for data in exchanges if isinstance(data, dict) and data.get("x") == kind]
-
-
-def kept_keys(effects: Iterable[Effect], link: int) -> list[str]:
-    return [each["key"] for keep in said(effects, link, "keep") for each in keep["entries"]]
-
-
-def answer(subject: Subject, link: int, asked: list[Effect], *, stored: bool = True) -> list[Reply]:
-    """Answer all `keep` frames of this link."""
-    answers = [
-        exchange("", "kept", n=keep["n"], stored=stored) for keep in said(asked, link, "keep")
-    ]
-    assert answers
-    return replies(effect for frame in answers for effect in subject.receive(link, frame))
 
 
 def outcome(answers: list[Reply]) -> tuple[int, bool]:

@@ -6,30 +6,17 @@ from msgspec.structs import replace
 from gossip.core.effects import Reply
 from gossip.core.events import FrameReceived, LinkId
 from gossip.core.members.admission_rules import Admission
-from gossip.core.members.record import bound_id
 from gossip.core.replica.entries import SIGNATURE, Entry
 from gossip.core.wire.fields import to_json
-from tests.support.core_handshake import DIALER, LINK, Meeting, key_of, rules
+from tests.core.replica.owned_keys import KEY, write
+from tests.support.core_handshake import DIALER, LINK, Meeting, rules
 from tests.support.core_harness import Subject, mesh, stored
 from tests.support.frames import WALL, sync
-
-KEY = f"@{bound_id(bytes.fromhex(key_of(DIALER).public))}/status"
-"""A key that is owned by `Meeting.dialer`, the node that opens the connection."""
 
 
 @pytest.fixture
 def meeting() -> Meeting:
     return Meeting(rules(), rules())
-
-
-def write(meeting: Meeting, value: bytes | None, lifetime: int | None = None) -> Entry:
-    """Let the owner write, and deliver the frames that follow."""
-    request, _ = meeting.dialer.begin(KEY, value, lifetime=lifetime)
-    meeting.carry(meeting.dialer.commit(request), DIALER)
-    meeting.wait(0.2)
-    entry = meeting.dialer.node.get(KEY)
-    assert entry is not None
-    return entry
 
 
 def refusal(subject: Subject, key: str) -> str | None:

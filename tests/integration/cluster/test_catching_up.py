@@ -10,7 +10,7 @@ from websockets.sync.client import connect
 
 from gossip.conf.cluster_key import new_key, write_key
 from gossip.core.replica.entries import Entry
-from tests.integration.security.test_cluster_key_admission import give
+from tests.integration.cluster_keys import give
 from tests.support.frames import join, root, sync
 from tests.support.node_client import Answer, Client
 from tests.support.node_process import NodeProcess

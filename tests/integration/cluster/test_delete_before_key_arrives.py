@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.cluster import Cluster
 from tests.support.network_fault_proxy import Network, Trouble
-from tests.support.node_client import Client
+from tests.support.node_client import batch_delete
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
 
@@ -31,13 +31,6 @@ def proxied(tmp_path: Path) -> Iterator[tuple[Cluster, Network]]:
     ]
     with Network(zip(proxies, ports, strict=True)) as network, Cluster.of(nodes) as cluster:
         yield cluster, network
-
-
-def batch_delete(client: Client, key: str) -> int:
-    """Delete a key in a batch, and return the version in its result."""
-    body = json.dumps({"writes": [{"key": key, "delete": True}]}).encode()
-    [result] = client.request("POST", "/gossip/batch", body).json["results"]
-    return result["version"]
 
 
 def test_delete_takes_effect_even_if_node_has_not_received_the_key_yet(proxied) -> None:

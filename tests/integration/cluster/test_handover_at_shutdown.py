@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.conftest import SETTINGS
+from tests.integration.node_settings import SETTINGS
 from tests.support.cluster import Cluster
 from tests.support.waiting import eventually
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from gossipnode.client import AsyncClient, Client, Unavailable
-from tests.integration.http_api.test_errors_of_full_or_damaged_node import SMALL, damage
+from tests.integration.storage_faults import SMALL, damage
 from tests.support.cli_process import Script
 from tests.support.closed_port import CLOSED
 from tests.support.node_process import NodeProcess, started

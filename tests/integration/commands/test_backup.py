@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.commands.test_database_of_commands import WITHOUT_PRIVILEGE, manage
+from tests.integration.management_commands import WITHOUT_PRIVILEGE, manage
 from tests.support.child_process import running_process
 from tests.support.cluster import Cluster
 from tests.support.earlier_releases import RELEASE_0_11, checkout, run_from

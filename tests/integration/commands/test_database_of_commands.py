@@ -1,36 +1,22 @@
 """`manage.py` commands print which database they use, or explain why they can't open it."""
 
-import os
 import shlex
 import sys
 from pathlib import Path
 
 import pytest
 
-from tests.integration.storage.test_postgresql import database, settings
+from tests.integration.management_commands import WITHOUT_PRIVILEGE, manage
 from tests.support.child_process import clean_environment, run_command
 from tests.support.closed_port import CLOSED
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
+from tests.support.postgres_databases import database, settings
 
 __all__ = ["database", "settings"]
 
 CREATE = ("createsuperuser", "--no-input", "--username", "ada", "--email", "ada@node.example")
 EXPORT = ("gossip", "export", "-")
-WITHOUT_PRIVILEGE = (
-    ("setpriv", "--bounding-set=-dac_override,-dac_read_search") if os.geteuid() == 0 else ()
-)
-"""A command prefix that makes file permissions apply to root, which normally ignores them."""
-
-
-def manage(
-    variables: dict[str, str], *arguments: str, prefix: tuple[str, ...] = ()
-) -> tuple[int, str, list[str]]:
-    """Run `manage.py`, and return the exit status, stdout and the lines of stderr."""
-    command = [*prefix, sys.executable, "manage.py", *arguments]
-    env = clean_environment(DJANGO_SUPERUSER_PASSWORD="long-enough-1") | variables
-    done = run_command(command, env=env, status=None, warm=True)
-    return done.returncode, done.stdout, done.stderr.splitlines()
 
 
 @pytest.mark.parametrize(

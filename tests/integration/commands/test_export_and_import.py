@@ -1,29 +1,13 @@
 """`manage.py gossip export` and `import` with real nodes."""
 
 import os
-import re
 from pathlib import Path
 
 import pytest
 
 from gossip.management.transfer.files import atomic_write
-from tests.support.child_process import run_python
+from tests.integration.management_commands import gossip
 from tests.support.node_process import NodeProcess
-
-
-def gossip(node: NodeProcess, *arguments: str, given: bytes = b"") -> tuple[int, bytes, str]:
-    """Run `manage.py gossip` for this node, and return the exit status, stdout and stderr.
-
-    Two kinds of lines are removed from stderr: the database location, which
-    test_database_of_commands.py checks, and progress reports, which appear only on slow
-    machines.
-    """
-    options = {"env": node.environment(), "input": given, "text": False}
-    done = run_python("manage.py", "gossip", *arguments, status=None, warm=True, **options)
-    errors = done.stderr.decode().splitlines(keepends=True)
-    passing = re.compile(r"gossipnode: the database is .*\n|\w+ [\d, of]+ entries\n")
-    errors = [line for line in errors[:-1] if not passing.fullmatch(line)] + errors[-1:]
-    return done.returncode, done.stdout, "".join(errors)
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from gossip.conf.variables import VARIABLES
-from tests.integration.deployment.test_reverse_proxies import log_in
+from tests.integration.deployment.admin_login import log_in
 from tests.support.certificate import certified
 from tests.support.child_process import ROOT, run_python
 from tests.support.closed_port import CLOSED

@@ -12,8 +12,8 @@ from urllib.parse import quote
 import pytest
 
 from gossip.api.responses import failure
+from tests.integration.deployment.admin_login import log_in
 from tests.support.nginx import NAME, Nginx, below_a_path, nginx
-from tests.support.node_client import Answer, Client
 from tests.support.node_process import SERVERS, NodeProcess
 from tests.support.ports import free_port
 from tests.support.tls_client import TlsClient, dialed_by_tls
@@ -22,7 +22,6 @@ pytestmark = pytest.mark.full
 
 TOKEN = "a-token-of-the-test"
 SECOND = "second.example"
-FORM = re.compile(rb'name="csrfmiddlewaretoken" value="(\w+)"')
 COMPRESSES = "gzip on; gzip_types *; gzip_proxied any; gzip_min_length 0;\n"
 
 
@@ -130,20 +129,6 @@ def test_unusual_keys_pass_the_proxy_unchanged(node: NodeProcess) -> None:
 
 
 # The admin
-
-
-def log_in(client: Client, host: str, origin: str, below: str = "/node1") -> Answer:
-    """Submit the admin login form of a node that is served under the path prefix `below`."""
-    page = client.request("GET", f"{below}/admin/login/", Host=host)
-    token = FORM.findall(page.body)[0].decode()
-    form = f"csrfmiddlewaretoken={token}&username=admin&password=of-the-admin&next={below}/admin/"
-    headers = {
-        "Host": host,
-        "Origin": origin,
-        "Cookie": page.headers["Set-Cookie"].partition(";")[0],
-        "Content-Type": "application/x-www-form-urlencoded",
-    }
-    return client.request("POST", f"{below}/admin/login/", form.encode(), **headers)
 
 
 @pytest.mark.parametrize("host", [NAME, SECOND, f"{SECOND}:8443", "10.42.0.17", "localhost"])

@@ -5,12 +5,12 @@ from contextlib import ExitStack, closing
 import httpx
 import pytest
 
-from tests.integration.conftest import SETTINGS
-from tests.integration.storage.test_postgresql import migrate
+from tests.integration.node_settings import SETTINGS
 from tests.support.admin_browser import Browser, make_user
 from tests.support.multi_process_node import ScaledNode
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
+from tests.support.postgres_databases import migrate
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

@@ -1,6 +1,5 @@
 """Tests what clients and operators see when a real node is full, damaged or catching up."""
 
-import sqlite3
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
@@ -8,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from gossipnode.client import Client, StateFull, Unavailable
+from tests.integration.storage_faults import SMALL, damage
 from tests.support.admin_browser import Browser, make_user
 from tests.support.cli_process import Script
 from tests.support.node_process import NodeProcess
@@ -17,22 +17,12 @@ from tests.support.shared_node import url
 from tests.support.syncing_node import catching_up
 from tests.support.waiting import eventually
 
-SMALL = {"GOSSIP_MAX_STATE_BYTES": "100000"}
 VALUE = "v" * 1_000
 
 
 def fill(client: Client) -> None:
     for number in range(100):
         client.set(f"key/{number}", VALUE)
-
-
-def damage(node: NodeProcess, key: str) -> None:
-    """Write a key, corrupt its value in the database, and restart the node."""
-    node.client.set(key, "sound")
-    assert node.stop() == 0
-    with closing(sqlite3.connect(node.data_dir / "gossip.sqlite3")) as database, database:
-        database.execute("""UPDATE gossip_entry SET value = '"round"' WHERE key = ?""", (key,))
-    node.bring_up()
 
 
 def test_full_node_rejects_writes_until_delete_frees_space(tmp_path: Path) -> None:

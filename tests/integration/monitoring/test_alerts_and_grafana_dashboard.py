@@ -7,7 +7,7 @@ import httpx
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from tests.integration.storage.test_failing_database import locked
+from tests.integration.storage_faults import locked
 from tests.support.cluster import Cluster
 from tests.support.faketime import LIBRARY, Clock
 from tests.support.multi_process_node import ScaledNode

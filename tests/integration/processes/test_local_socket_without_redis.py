@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.conftest import SETTINGS
+from tests.integration.node_settings import SETTINGS
 from tests.support.node_client import dialed
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port

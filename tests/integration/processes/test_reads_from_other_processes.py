@@ -14,7 +14,7 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from gossip.rpc.read_cache import MAX_BYTES
-from tests.integration.conftest import SETTINGS
+from tests.integration.node_settings import SETTINGS
 from tests.support.multi_process_node import ScaledNode
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port

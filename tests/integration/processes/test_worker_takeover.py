@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.integration.conftest import SETTINGS
+from tests.integration.node_settings import SETTINGS
 from tests.support.multi_process_node import ScaledNode, Worker
 from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port

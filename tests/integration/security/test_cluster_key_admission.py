@@ -9,47 +9,20 @@ from pathlib import Path
 import pytest
 
 from gossip.conf.cluster_key import new_key, read_key, write_key
-from tests.integration.commands.test_export_and_import import gossip
+from tests.integration.cluster_keys import NOT_ADMITTED, all_accept, give, keys_file
+from tests.integration.management_commands import gossip
+from tests.integration.node_settings import SETTINGS
 from tests.support.background_writes import Traffic
 from tests.support.cluster import Cluster
 from tests.support.node_client import dialed
 from tests.support.node_process import NodeProcess
 from tests.support.waiting import eventually
 
-SETTINGS = {"GOSSIP_INTERVAL": "500"}
-NOT_ADMITTED = 4401
-
-
-def give(nodes: Iterable[NodeProcess], *keys: str) -> None:
-    """Write these cluster keys to each node's keys file, and configure the node to use the file."""
-    for node in nodes:
-        file = keys_file(node)
-        file.write_text("\n".join(keys))
-        file.chmod(0o600)
-        node.settings["GOSSIP_CLUSTER_KEYS_FILE"] = str(file)
-
-
-def keys_file(node: NodeProcess) -> Path:
-    return node.data_dir.with_name(f"{node.data_dir.name}.keys")
-
 
 def suspected(nodes: Iterable[NodeProcess]) -> set[str]:
     """Return the members that any of these nodes has ever suspected, according to their logs."""
     texts = (node.output.read_text() for node in nodes)
     return {name for text in texts for name in re.findall(r"peer_suspected subject=(\S+)", text)}
-
-
-def all_accept(nodes: Iterable[NodeProcess], *keys: str) -> bool:
-    """Return whether every node reports that all these nodes accept exactly these cluster keys."""
-    names = [key.name for text in keys if (key := read_key(text))]
-    ids = {node.client.node_id() for node in nodes}
-    reported = [
-        peer["clusterKeys"]
-        for node in nodes
-        for peer in node.client.get("/gossip/peers").json["peers"]
-        if peer["nodeId"] in ids
-    ]
-    return all(each == names for each in reported)
 
 
 def lists(node: NodeProcess, others: set[str]) -> bool:

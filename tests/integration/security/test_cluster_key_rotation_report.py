@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from gossip.conf.cluster_key import new_key, write_key
-from tests.integration.commands.test_export_and_import import gossip
-from tests.integration.security.test_cluster_key_admission import give
+from tests.integration.cluster_keys import give
+from tests.integration.management_commands import gossip
 from tests.support.cluster import Cluster
 from tests.support.node_process import NodeProcess
 from tests.support.waiting import eventually

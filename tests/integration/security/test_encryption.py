@@ -7,7 +7,9 @@ from pathlib import Path
 import pytest
 
 from gossip.conf.cluster_key import new_key, read_key, write_key
-from tests.integration.security.test_cluster_key_admission import SETTINGS, all_accept, give
+from tests.integration.cluster_keys import all_accept, give
+from tests.integration.node_settings import SETTINGS
+from tests.integration.security.link_observations import encryption
 from tests.support.background_writes import Traffic
 from tests.support.cluster import Cluster
 from tests.support.earlier_releases import RELEASE_0_2, RELEASE_0_3, checkout, run_from
@@ -19,12 +21,6 @@ from tests.support.ports import free_port
 from tests.support.waiting import eventually
 
 KEY, NEW_KEY = (write_key(new_key()) for _ in range(2))
-
-
-def encryption(client: Client) -> list[str]:
-    """Return the sorted `encryption` fields of the other active members ("" if not connected)."""
-    peers = client.get("/gossip/peers").json["peers"][1:]
-    return sorted(peer.get("encryption", "") for peer in peers)
 
 
 def hidden_dialer(directory: Path, url: str) -> NodeProcess:

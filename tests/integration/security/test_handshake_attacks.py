@@ -16,7 +16,9 @@ from websockets.sync.connection import Connection
 from websockets.sync.server import serve
 
 from gossip.conf.cluster_key import new_key, read_key, write_key
-from tests.integration.security.test_cluster_key_admission import NOT_ADMITTED, SETTINGS, give
+from tests.integration.cluster_keys import NOT_ADMITTED, give
+from tests.integration.node_settings import SETTINGS
+from tests.integration.security.link_observations import kind, rest
 from tests.support.frames import exchange
 from tests.support.marks import mostly_full
 from tests.support.node_process import SERVERS, Launch, NodeProcess
@@ -97,25 +99,6 @@ class Relay:
                 seen.append(frame)
                 sink.send(frame)
         sink.close()
-
-
-def kind(frame: str | bytes) -> str:
-    """Return "encrypted" for a binary frame, or else the message's `x` field or its type."""
-    if isinstance(frame, bytes):
-        return "encrypted"
-    message = msgspec.json.decode(frame)
-    data = message["data"]
-    return str((isinstance(data, dict) and data.get("x")) or message["type"])
-
-
-def rest(connection: Connection) -> tuple[list[str], int | None]:
-    """Read until the other end closes, and return the kind of each frame and the close code."""
-    kinds = []
-    try:
-        while True:
-            kinds.append(kind(connection.recv(timeout=PROMPTLY)))
-    except ConnectionClosed as closed:
-        return kinds, closed.rcvd and closed.rcvd.code
 
 
 @pytest.mark.parametrize("launch", mostly_full(SERVERS))

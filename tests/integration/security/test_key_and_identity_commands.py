@@ -6,7 +6,7 @@ import pytest
 
 from gossip.conf import load
 from gossip.conf.admission_files import AdmissionFiles
-from tests.integration.commands.test_export_and_import import gossip
+from tests.integration.management_commands import gossip
 from tests.support.child_process import run_python
 from tests.support.node_process import NodeProcess, started
 from tests.support.ports import free_port

@@ -21,9 +21,8 @@ from websockets.sync.server import serve
 
 from gossip.conf.cluster_key import new_key, write_key
 from gossipnode.client import Client as Program
-from tests.integration.security.test_cluster_key_admission import NOT_ADMITTED
-from tests.integration.security.test_encryption import encryption
-from tests.integration.security.test_handshake_attacks import rest
+from tests.integration.cluster_keys import NOT_ADMITTED
+from tests.integration.security.link_observations import encryption, rest
 from tests.support.manual import code_blocks, text_of
 from tests.support.network_namespace import (
     Machine,

@@ -12,8 +12,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.host.test_lookup import ADMIN
-from tests.integration.storage.test_copied_data_directory import SITE
 from tests.support.child_process import BackgroundProcess, run_command
 from tests.support.closed_port import CLOSED
 from tests.support.marks import mostly_full
@@ -21,7 +19,7 @@ from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.raw_sockets import listens
 from tests.support.system import program
-from tests.support.temporary_projects import Project
+from tests.support.temporary_projects import ADMIN, SITE, Project
 from tests.support.waiting import eventually
 
 WRITE = "services.set('k', 'laptop').data"

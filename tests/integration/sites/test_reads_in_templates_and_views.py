@@ -9,12 +9,11 @@ from importlib.metadata import version
 
 import pytest
 
-from tests.integration.storage.test_copied_data_directory import SITE
 from tests.support.child_process import BackgroundProcess
 from tests.support.manual import code_blocks, text_of
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.temporary_projects import Project
+from tests.support.temporary_projects import SITE, Project
 from tests.support.waiting import eventually
 
 RENDER = """

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.standalone_project.test_customized_project import (
+from tests.integration.standalone_project.customized_project import (
     BEARER,
     CLOSED,
     DATA,

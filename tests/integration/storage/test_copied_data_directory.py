@@ -11,7 +11,7 @@ from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.postgres import Postgres
 from tests.support.raw_sockets import listens
-from tests.support.temporary_projects import Project
+from tests.support.temporary_projects import SITE, Project
 from tests.support.waiting import eventually
 
 
@@ -51,19 +51,6 @@ def test_members_survive_upgrade_from_and_downgrade_to_0_4(tmp_path: Path) -> No
                 assert (node.client.data(), members(node)) == ({"k": 1}, [first.client.node_id()])
                 assert node.stop() == 0
             joins = {}
-
-
-SITE = {
-    "asgi.py": """
-from django.core.asgi import get_asgi_application
-import gossip
-application = gossip.embed(get_asgi_application())
-""",
-    "urls.py": """
-from django.urls import include, path
-urlpatterns = [path("", include("gossip.urls"))]
-""",
-}
 
 
 @pytest.mark.full

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.commands.test_export_and_import import gossip
-from tests.integration.conftest import SETTINGS
+from tests.integration.management_commands import gossip
+from tests.integration.node_settings import SETTINGS
 from tests.support import system
 from tests.support.child_process import run_command
 from tests.support.cluster import Cluster

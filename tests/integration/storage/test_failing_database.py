@@ -1,29 +1,21 @@
 """When its database fails, a node rejects writes and later recovers without a restart."""
 
 import resource
-import sqlite3
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, closing, contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 
 import pytest
 
-from tests.integration.commands.test_database_of_commands import WITHOUT_PRIVILEGE
-from tests.integration.conftest import SETTINGS
+from tests.integration.management_commands import WITHOUT_PRIVILEGE
+from tests.integration.node_settings import SETTINGS
+from tests.integration.storage_faults import locked
 from tests.support.cluster import Cluster
 from tests.support.marks import mostly_full
 from tests.support.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 LARGE = "x" * 100_000
-
-
-@contextmanager
-def locked(node: NodeProcess) -> Iterator[None]:
-    """Hold an exclusive lock on the node's database from outside the node's process."""
-    with closing(sqlite3.connect(_database(node), isolation_level=None)) as other:
-        other.execute("BEGIN EXCLUSIVE")
-        yield
 
 
 @contextmanager
@@ -116,10 +108,6 @@ def _reports_journal_failure(node: NodeProcess) -> None:
     health = node.client.health()
     assert health["status"] == "degraded"
     assert any(reason.startswith("journal: ") for reason in health["reasons"])
-
-
-def _database(node: NodeProcess) -> Path:
-    return node.data_dir / "gossip.sqlite3"
 
 
 def _chmod(node: NodeProcess, *, directory: int, file: int) -> None:

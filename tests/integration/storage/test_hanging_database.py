@@ -9,14 +9,14 @@ from time import monotonic
 
 import pytest
 
-from tests.integration.conftest import SETTINGS
-from tests.integration.storage.test_postgresql import migrate
+from tests.integration.node_settings import SETTINGS
 from tests.support.admin_browser import Browser
 from tests.support.hanging_postgres import hanging
 from tests.support.multi_process_node import ScaledNode
 from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port
 from tests.support.postgres import Postgres
+from tests.support.postgres_databases import migrate
 from tests.support.waiting import PROMPTLY, eventually
 
 pytestmark = pytest.mark.full

@@ -12,7 +12,8 @@ def test_pinned_constraints_satisfy_requirements(python: str) -> None:
     versions = pinned(python)
     unmet = [
         str(wanted)
-        for wanted in read("requirements*.txt", python)
+        for directory in (".", "docs", "devtools")
+        for wanted in read(f"{directory}/requirements*.txt", python)
         if (version := versions.get(canonicalize_name(wanted.name))) is None
         or version not in wanted.specifier
     ]

@@ -1,6 +1,5 @@
 # Installs the programs that the full tests and the benchmarks need. The Makefile includes this file.
-# Targets with a `## text` description belong in the Makefile, where `make help` and the tests read
-# them.
+# Targets with a `## text` description belong in maintenance.mk, where the tests read them.
 
 # What the tests with the mark `full` need of the system.
 PROGRAMS := chromium postgresql redis-server nginx faketime prometheus curl openssl git ip cc node npm

@@ -31,6 +31,7 @@ from gossip.api.schema import document
 from gossip.conf.variables import VARIABLES
 from gossip.utils.reasons import EFFECTS, Effect
 from gossipnode.cli.main import application
+from tests.support.manual import MAKEFILES, text_of
 
 Parts: TypeAlias = dict[str, str | None]
 Surface: TypeAlias = dict[str, Parts]
@@ -226,7 +227,7 @@ def _metrics() -> Names:
 
 
 def _make_targets() -> Names:
-    targets = re.findall(r"^([\w-]+):.*## ", (ROOT / "Makefile").read_text(), re.MULTILINE)
+    targets = re.findall(r"^([\w-]+):.*## ", text_of(*MAKEFILES), re.MULTILINE)
     yield "make", dict.fromkeys(targets, "")
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.manual import PAGES, ROOT, name_of
+from tests.support.manual import MAKEFILES, PAGES, ROOT, name_of
 from tests.support.manual_links import FORMER, is_current, links
 
 INDEX = ROOT / "docs" / "README.md"
@@ -22,7 +22,7 @@ def test_manual_links_point_to_existing_pages_and_headings(page: Path) -> None:
 def test_docs_paths_mentioned_in_project_files_exist() -> None:
     files = [
         *PAGES,
-        *(ROOT / name for name in ("Makefile", ".env.example", "pyproject.toml")),
+        *(ROOT / name for name in (*MAKEFILES, ".env.example", "pyproject.toml")),
         *(path for name in SOURCES for path in (ROOT / name).rglob("*") if path.suffix in SUFFIXES),
     ]
     # Ignore `.keys` files, which aren't in the repository because the reader creates them.

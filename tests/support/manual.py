@@ -7,6 +7,7 @@ from typing import NamedTuple
 from tests.support.child_process import ROOT
 
 PAGES = sorted([*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")])
+MAKEFILES = ("Makefile", "devtools/maintenance.mk")
 
 
 class Command(NamedTuple):

@@ -6,8 +6,7 @@ from pathlib import Path
 import pytest
 
 from gossip.conf.variables import VARIABLES
-from tests.support.child_process import ROOT
-from tests.support.manual import PAGES, name_of
+from tests.support.manual import MAKEFILES, PAGES, name_of, text_of
 
 OF_THE_COMMAND = {
     *("GOSSIP_URL", "GOSSIP_TOKEN"),
@@ -25,6 +24,6 @@ def test_manual_mentions_only_existing_environment_variables(page: Path) -> None
 
 
 def test_manual_mentions_only_existing_make_targets() -> None:
-    targets = re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE)
+    targets = re.findall(r"^([a-z-]+):", text_of(*MAKEFILES), re.MULTILINE)
     text = "".join(page.read_text() for page in PAGES if page.name != "CHANGELOG.md")
     assert set(re.findall(r"(?:`|\$ )make ([a-z-]*[a-z])[` \n]", text)) - set(targets) == set()

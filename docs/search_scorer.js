@@ -7,7 +7,7 @@ var Scorer = {
   score: ([page, _title, _anchor, _description, score, _filename, kind]) => {
     if (kind === "title") score += 20;
     if (kind === "text") score = Math.min(score, Scorer.term) + Scorer.scoreHeadings(page);
-    if (/^(CHANGELOG|CONTRIBUTING|docs\/benchmarks|docs\/internals\/)/.test(page)) score -= 5;
+    if (/^(ARCHITECTURE|CHANGELOG|CONTRIBUTING|docs\/benchmarks|docs\/internals\/)/.test(page)) score -= 5;
     return score;
   },
 

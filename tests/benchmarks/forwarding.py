@@ -68,7 +68,7 @@ _FIGURES = {
 }
 CASE = Case(
     "Replication in large simulated clusters",
-    "These nodes run in gossipnode's [simulator](../../CONTRIBUTING.md), which runs the real"
+    "These nodes run in gossipnode's [simulator](simulator.md), which runs the real"
     " protocol code with a simulated network and clock. The network loses no packets. Each"
     f" cluster is simulated once, with a fixed random seed. {WRITES} different nodes each write"
     " one key, one after another. A node can receive the same write from several peers.",

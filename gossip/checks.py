@@ -46,7 +46,7 @@ from gossip.conf.databases import settings_of
 from gossip.host.checkout import has_added_app
 from gossip.host.launch import launch
 from gossip.stores.location import MOVE_GUIDE, SHIPPED_APPS, same_place, unsupported
-from gossip.utils.circumstances import is_tested
+from gossip.utils.process_detection import is_tested
 
 HOST_CHECK = "gossip.api.middleware.HostCheck"
 

@@ -20,8 +20,8 @@ from django.utils.functional import Promise
 from gossip import services
 from gossip.cache import GossipCache
 from gossip.services.validation import checked_iterable
-from gossip.utils.circumstances import command_is_loading, site_is_preparing
 from gossip.utils.log import get_logger
+from gossip.utils.process_detection import command_is_loading, site_is_preparing
 
 PREFIX: Final = "constance/"
 _ALIAS: Final = "gossip"

@@ -14,7 +14,7 @@ from gossip.runtime.websocket import truncate_reason
 from gossip.utils.asgi import Receive, Scope, Send
 from gossip.utils.client_identity import Client
 from gossip.utils.log import ThrottledWarnings
-from gossip.utils.streams import IN_REQUEST, STREAMS
+from gossip.utils.open_streams import IN_REQUEST, STREAMS
 
 SERVICE_RESTART: Final = 1012
 TRY_AGAIN_LATER: Final = 1013

@@ -42,8 +42,8 @@ from gossip.runtime.registry import NodeHandle
 from gossip.stores.files import file_in_the_way
 from gossip.stores.location import KEY_FILE, database_name, external_database
 from gossip.stores.lock import EngineLock
-from gossip.utils.circumstances import NEEDS_THREADS, can_have_threads, is_tested
 from gossip.utils.log import WARN_EVERY, get_logger
+from gossip.utils.process_detection import NEEDS_THREADS, can_have_threads, is_tested
 from gossip.utils.unix_sockets import connected_socket
 
 if TYPE_CHECKING:

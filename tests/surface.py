@@ -29,7 +29,7 @@ from django.core.management import BaseCommand, get_commands, load_command_class
 import gossip
 from gossip.api.schema import document
 from gossip.conf.variables import VARIABLES
-from gossip.utils.reasons import EFFECTS, Effect
+from gossip.utils.http_errors import EFFECTS, Effect
 from gossipnode.cli.main import application
 from tests.support.manual import MAKEFILES, text_of
 

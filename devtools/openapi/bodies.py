@@ -16,7 +16,7 @@ from rest_framework import serializers
 from gossip.api.serializers import CountField, StatsSerializer, TimeField
 from gossip.core.replica.entries import MAX_VERSION
 from gossip.services import LIMITS, LONGEST_TTL, LONGEST_WAIT
-from gossip.utils.reasons import HINTS, Effect
+from gossip.utils.http_errors import HINTS, Effect
 
 WARNING_REASONS: Final = ("rounded", "repeated_name")
 ERROR_EFFECTS: Final = get_args(Effect)

@@ -6,7 +6,7 @@ from django.utils.safestring import SafeString
 from gossip import services
 from gossip.dashboard.texts import with_code
 from gossip.utils.escaping import in_line
-from gossip.utils.reasons import hint_for
+from gossip.utils.http_errors import hint_for
 
 
 def hint(error: Exception) -> SafeString:

@@ -26,7 +26,7 @@ from gossip.core.replica.canonical_json import depth_exceeds
 from gossip.core.replica.entries import MAX_VERSION
 from gossip.core.spelling import suggestion
 from gossip.services import LIMITS, Absent, All, AtVersion, OneOf, Present, Simple
-from gossip.utils.texts import Undecodable, utf8
+from gossip.utils.charsets import Undecodable, utf8
 
 ENVELOPE = 4_096
 """How many bytes the body of a single write may have beyond the maximum size of a value.

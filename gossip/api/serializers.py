@@ -22,9 +22,8 @@ from gossip.api.events import HEARTBEAT
 from gossip.api.responses import iso
 from gossip.core.links import Encryption
 from gossip.core.members.member import Status
-from gossip.core.stats import COUNTERS, MemberView, Overview
+from gossip.core.stats import COUNTERS, MemberView, Overview, camel_case
 from gossip.services import SAMPLE, ChangeKind, Health, PeerCounts, Record, WatchCounts
-from gossip.utils.texts import camel_case
 
 DIGITS: Final = 18
 HISTORY_DEFAULT_LIMIT: Final = 100

@@ -14,7 +14,7 @@ from typing import Any, Final, Generic, TypeVar
 from gossip.conf.cluster_key import reveals_key
 from gossip.conf.parsers import AUTO, InvalidValue, Parser
 from gossip.core.errors import ConfigurationError
-from gossip.utils.secrecy import without_secrets
+from gossip.utils.redaction import without_secrets
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)

@@ -6,8 +6,8 @@ from stat import S_ISREG
 from typing import Final, Generic, TypeVar
 
 from gossip.core.errors import ConfigurationError
-from gossip.utils.secrecy import named_file
-from gossip.utils.texts import Undecodable, utf8
+from gossip.utils.charsets import Undecodable, utf8
+from gossip.utils.redaction import named_file
 
 T = TypeVar("T")
 

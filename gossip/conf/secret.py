@@ -5,7 +5,7 @@ import secrets
 from gossip.conf import NodeSettings
 from gossip.core.errors import ConfigurationError
 from gossip.stores.files import create_once
-from gossip.utils.texts import Undecodable, utf8
+from gossip.utils.charsets import Undecodable, utf8
 
 FILE_NAME = "secret_key"
 

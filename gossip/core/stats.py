@@ -231,3 +231,9 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     def tags(self) -> dict[str, str]:
         """This node's tags."""
         return self.me.tags
+
+
+def camel_case(name: str) -> str:
+    """Convert a field's `snake_case` name to the `camelCase` name that it has in JSON."""
+    first, *others = name.split("_")
+    return first + "".join(map(str.capitalize, others))

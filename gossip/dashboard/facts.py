@@ -6,10 +6,9 @@ from typing import Any, NamedTuple
 from django.conf import settings
 
 from gossip.core.health import Problem
-from gossip.core.stats import COUNTERS, MemberView, Overview
+from gossip.core.stats import COUNTERS, MemberView, Overview, camel_case
 from gossip.dashboard import texts
 from gossip.dashboard.rows import duration, size
-from gossip.utils.texts import camel_case
 
 
 class Fact(NamedTuple):

@@ -12,7 +12,7 @@ from gossip.dashboard.rows import STATUS_TEXTS, display_name, duration, iso, mom
 from gossip.dashboard.texts import LOST, explain_reason
 from gossip.services import Health, Record
 from gossip.utils.escaping import in_line
-from gossip.utils.explanations import SUSPECTED, Explanation, explain_status
+from gossip.utils.health_advice import SUSPECTED, Explanation, explain_status
 
 PRIORITY_REASONS = (
     Problem.OFFLINE,

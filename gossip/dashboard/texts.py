@@ -5,8 +5,8 @@ import re
 from django.utils.html import escape
 from django.utils.safestring import SafeString
 
-from gossip.utils import explanations
-from gossip.utils.explanations import Explanation
+from gossip.utils import health_advice
+from gossip.utils.health_advice import Explanation
 
 
 def with_code(text: str) -> SafeString:
@@ -20,8 +20,8 @@ def _as_html(explanation: Explanation) -> Explanation:
     return explanation._replace(advice=with_code(explanation.advice))
 
 
-REASONS = tuple(map(_as_html, explanations.REASONS))
-LOST = _as_html(explanations.LOST)
+REASONS = tuple(map(_as_html, health_advice.REASONS))
+LOST = _as_html(health_advice.LOST)
 
 STALE = {
     "worker": "The worker doesn't respond, so this page shows stored or cached information.",
@@ -89,4 +89,4 @@ REFUSED = {
 
 def explain_reason(reason: str) -> Explanation:
     """Return the explanation of a health reason, with the commands in its advice marked as code."""
-    return _as_html(explanations.explain_reason(reason))
+    return _as_html(health_advice.explain_reason(reason))

@@ -6,7 +6,7 @@ Start with `runner`, which describes the steps of startup and shutdown.
 |---|---|
 | `runner` | start-up and shutdown, under every server |
 | `builder` | builds the engine from the core, the store and the transport |
-| `announcing` | the startup lines, the `ready` event, and health problems on a terminal |
+| `status_messages` | the startup lines, the `ready` event, and health problems on a terminal |
 | `preparation` | migrates the tables and checks the databases before the engine is built |
 | `duties` | chooses whether this process may run the engine |
 | `presence` | shows which processes of a node with Redis are running or starting |

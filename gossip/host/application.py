@@ -18,10 +18,10 @@ from gossip.runtime import registry
 from gossip.runtime.tasks import cancel
 from gossip.utils import sse
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
+from gossip.utils.http_errors import error_json
 from gossip.utils.log import get_logger
-from gossip.utils.reasons import error_json
+from gossip.utils.open_streams import IN_REQUEST
 from gossip.utils.stderr import unblocked
-from gossip.utils.streams import IN_REQUEST
 
 _NOT_STARTED: Final = (
     "This server does not start the node: use `manage.py rungossip`, the `daphne` command, or a"

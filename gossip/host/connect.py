@@ -24,7 +24,7 @@ from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address, local_address
 from gossip.runtime import registry
 from gossip.runtime.tasks import cancel
-from gossip.utils.circumstances import NEEDS_THREADS, can_have_threads
+from gossip.utils.process_detection import NEEDS_THREADS, can_have_threads
 
 T = TypeVar("T")
 

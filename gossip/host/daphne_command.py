@@ -16,7 +16,7 @@ from typing import Any, Final
 from gossip.core.errors import ConfigurationError
 from gossip.host.launch import Launch, launch
 from gossip.host.servers import server_internals
-from gossip.utils.circumstances import is_tested
+from gossip.utils.process_detection import is_tested
 
 SHUTDOWN_GRACE: Final = 0.2
 """Seconds between stopping the node and stopping Daphne, so that last responses can be sent."""

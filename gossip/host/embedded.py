@@ -23,9 +23,9 @@ from gossip.routing import websocket_application
 from gossip.runtime import registry
 from gossip.runtime.tasks import cancel
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
-from gossip.utils.circumstances import is_tested
 from gossip.utils.log import get_logger
-from gossip.utils.streams import IN_REQUEST, STREAMS
+from gossip.utils.open_streams import IN_REQUEST, STREAMS
+from gossip.utils.process_detection import is_tested
 
 START_TIMEOUT: Final = 20.0
 """Seconds that a site waits for its node to start, in case the node's database hangs.

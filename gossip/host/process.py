@@ -18,7 +18,7 @@ from gossip.rpc.server import SOCKET
 from gossip.runtime.watchers import WATCHERS
 from gossip.utils.asgi import Scope
 from gossip.utils.log import get_logger
-from gossip.utils.streams import STREAMS
+from gossip.utils.open_streams import STREAMS
 
 EXIT_GRACE: Final = 0.5
 """Seconds that threads get to finish before a forced exit.

@@ -63,7 +63,7 @@ from gossip.conf import NodeSettings, data_dir
 from gossip.conf.dotenv import unread_dotenv
 from gossip.conf.tokens import tokens_file
 from gossip.core.errors import ConfigurationError, GossipError, Unavailable
-from gossip.host import announcing, connect, duties, presence, process
+from gossip.host import connect, duties, presence, process, status_messages
 from gossip.host.builder import EngineBuilder
 from gossip.host.departure import Departure
 from gossip.host.duties import Duty
@@ -200,7 +200,7 @@ class Runner:
             # Raise the file descriptor limit, even under `rungossip --no-web`. The worker's limit
             # determines how many peers, watchers and listeners the whole node can have.
             process.raise_limit()
-            announcing.announce_start(self._settings, self._role)
+            status_messages.announce_start(self._settings, self._role)
         if not self._settings.embedded and (unread := unread_dotenv(os.environ, Path.cwd())):
             _log.warning("dotenv_ignored", detail=unread)
         task = asyncio.create_task(self._main())
@@ -468,7 +468,7 @@ class Runner:
             self._admit_requests()
             reporting = Tasks()
             held.push_async_callback(reporting.stop)
-            announcing.follow(engine, self._settings, reporting)
+            status_messages.follow(engine, self._settings, reporting)
             await self._wait(engine.wait_failed())
             raise NodeFailed(
                 "The node stopped because of an error. Look for node_failed earlier in the log to"

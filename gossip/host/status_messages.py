@@ -20,7 +20,7 @@ from gossip.host.launch import Role, launch
 from gossip.runtime.console import ConsoleHandler, console
 from gossip.runtime.engine import Engine
 from gossip.runtime.tasks import Tasks
-from gossip.utils.explanations import explain_reason
+from gossip.utils.health_advice import explain_reason
 from gossip.utils.log import get_logger
 from gossip.version import __version__
 

@@ -20,8 +20,8 @@ from asgiref.sync import ThreadSensitiveContext, iscoroutinefunction
 
 from gossip import background, signals
 from gossip.runtime import registry
-from gossip.utils.circumstances import can_have_threads, is_tested
 from gossip.utils.log import get_logger
+from gossip.utils.process_detection import can_have_threads, is_tested
 
 START_WITHIN: Final = 2.0
 """Seconds that the first requests wait for signal delivery to start.

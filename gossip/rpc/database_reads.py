@@ -23,7 +23,7 @@ from gossip.runtime.readers import SynchronousReader
 from gossip.stores.damage import gap
 from gossip.stores.loading import Contents, contents, load_entries, load_entry
 from gossip.stores.sqlite import is_read_only
-from gossip.utils.circumstances import NEEDS_THREADS
+from gossip.utils.process_detection import NEEDS_THREADS
 
 T = TypeVar("T")
 

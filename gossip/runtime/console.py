@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import Final
 from zoneinfo import ZoneInfo
 
+from gossip.utils.console_messages import describe
 from gossip.utils.escaping import in_line
 from gossip.utils.log import NAME, TZ_AT_START
-from gossip.utils.sentences import describe
 from gossip.utils.stderr import STDERR
 
 MAX_NAMES: Final = 2_000
@@ -53,7 +53,7 @@ class ConsoleHandler(logging.Handler):
         A part stays listed after it recovers, because two users of Redis can have the same name.
         """
         self.shown: set[str] = set()
-        """The events that were shown since `gossip.host.announcing` last replaced this set."""
+        """The events that were shown since `gossip.host.status_messages` last replaced this set."""
         STDERR.describe_dropped = self._describe_dropped
 
     def emit(self, record: logging.LogRecord) -> None:

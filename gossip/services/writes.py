@@ -21,7 +21,7 @@ from gossip.services.validation import (
     lifetime,
     value_text,
 )
-from gossip.utils.reasons import Effect
+from gossip.utils.http_errors import Effect
 
 
 async def aset(

@@ -18,8 +18,8 @@ from gossip.core.limits import Limits
 from gossip.core.members.record import NodeKey, bound_id
 from gossip.stores.files import create_once, write_advice
 from gossip.stores.location import KEY_FILE
-from gossip.utils.secrecy import named_file
-from gossip.utils.texts import Undecodable, utf8
+from gossip.utils.charsets import Undecodable, utf8
+from gossip.utils.redaction import named_file
 
 
 class Identity(msgspec.Struct, frozen=True, kw_only=True):

@@ -24,7 +24,7 @@ from gossip.runtime.tasks import running_loop
 from gossip.testing.engine import MemoryEngine
 from gossip.testing.loop import BackgroundLoop
 from gossip.testing.resettable import SavedState
-from gossip.utils.circumstances import suspended_test_frame
+from gossip.utils.process_detection import suspended_test_frame
 
 
 class _Scopes(NamedTuple):

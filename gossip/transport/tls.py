@@ -18,7 +18,7 @@ from gossip.core.health import Problem
 from gossip.runtime.problems import register_problems, unregister_problems
 from gossip.runtime.tasks import in_thread
 from gossip.utils.log import get_logger
-from gossip.utils.secrecy import named_file
+from gossip.utils.redaction import named_file
 
 if TYPE_CHECKING:
     # At run time, this is imported only when needed, because most nodes have no certificate.

@@ -98,9 +98,3 @@ def _charset(declared: str) -> str:
     except LookupError:
         return "utf-8"
     return name if name in _DECLARABLE else "utf-8"
-
-
-def camel_case(name: str) -> str:
-    """Convert a field's `snake_case` name to the `camelCase` name that it has in JSON."""
-    first, *others = name.split("_")
-    return first + "".join(map(str.capitalize, others))

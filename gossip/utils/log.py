@@ -17,8 +17,8 @@ from time import monotonic
 from traceback import walk_stack
 from typing import Any, Final
 
+from gossip.utils.console_messages import describe
 from gossip.utils.escaping import in_line, logfmt
-from gossip.utils.sentences import describe
 
 NAME: Final = "gossip"
 WARN_EVERY: Final = 60.0

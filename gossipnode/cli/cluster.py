@@ -260,7 +260,7 @@ def _print_remedies(health: "Health") -> None:
     from shutil import get_terminal_size
     from textwrap import fill
 
-    from gossip.utils.explanations import OTHER, explain_reason, explain_status
+    from gossip.utils.health_advice import OTHER, explain_reason, explain_status
 
     explanations = [explain_reason(reason) for reason in health.reasons]
     if health.status == "isolated" and not explanations:

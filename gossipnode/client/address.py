@@ -9,7 +9,7 @@ from typing import Any, Final, TypeVar
 import httpx
 
 from gossip import __version__
-from gossip.utils.secrecy import without_secrets
+from gossip.utils.redaction import without_secrets
 from gossipnode.client.errors import BadRequest, as_sentence
 from gossipnode.client.proxies import proxy_for
 

@@ -15,7 +15,7 @@ from django.utils.html import strip_tags
 from gossip.conf.loading import load
 from gossip.core.errors import Unavailable, WriteRefused, WriteUnconfirmed
 from gossip.stores.rows import upsert_peers
-from gossip.utils.reasons import HINTS, hint_for
+from gossip.utils.http_errors import HINTS, hint_for
 from tests.support.fake_node import ME, NOW, FakeNode
 from tests.support.forms import link, messages, open_form, read_form
 

@@ -6,8 +6,7 @@ import httpx
 import msgspec
 from django.conf import settings
 
-from gossip.core.stats import COUNTERS, Stats
-from gossip.utils.texts import camel_case
+from gossip.core.stats import COUNTERS, Stats, camel_case
 from tests.support.fake_node import NOW, FakeNode
 
 

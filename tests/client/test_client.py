@@ -185,6 +185,6 @@ def test_client_works_without_django(node: NodeProcess) -> None:
         "gossip.utils",
         "gossip.utils.integrity",
         "gossip.utils.loopback",
-        "gossip.utils.secrecy",
+        "gossip.utils.redaction",
     ]
     assert done.stdout == f"1\n{sorted(loaded)}\n"

@@ -8,7 +8,7 @@ from pathlib import PurePosixPath
 import httpx
 import pytest
 
-from gossip.utils.reasons import HINTS, error_json
+from gossip.utils.http_errors import HINTS, error_json
 from gossipnode.client import (
     AnswerLost,
     BadRequest,

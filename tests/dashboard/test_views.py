@@ -19,7 +19,7 @@ from gossip.dashboard.queries import VIEWS
 from gossip.dashboard.texts import REASONS, REFUSED, STALE
 from gossip.dashboard.views import PIPS
 from gossip.runtime.history import SAMPLE, Sample
-from gossip.utils.explanations import OTHER, STATUSES
+from gossip.utils.health_advice import OTHER, STATUSES
 from tests.support.fake_node import ME, NOW, FakeNode
 
 PROJECT = Path(apps.__file__).parents[1]

@@ -14,7 +14,7 @@ from gossip.formats import json_scanner
 from gossip.formats.detection import Format
 from gossip.formats.json_scanner import ArchiveFault
 from gossip.formats.reading import Reader
-from gossip.utils.texts import Undecodable, lines
+from gossip.utils.charsets import Undecodable, lines
 
 VALUES = {"a/ä": "Grüße", "b": '{"n": 1}'}
 FIRST = {"format": "gossipnode-state", "release": 1}

@@ -16,7 +16,7 @@ from websockets.sync.client import connect
 
 from gossip.host import embedded
 from gossip.runtime import registry
-from gossip.utils.circumstances import is_tested
+from gossip.utils.process_detection import is_tested
 from tests.support.child_process import ROOT, BackgroundProcess, checkout_environment
 from tests.support.marks import mostly_full
 from tests.support.node_process import NodeProcess

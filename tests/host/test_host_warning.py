@@ -7,8 +7,8 @@ import pytest
 
 from gossip.conf.loading import load
 from gossip.conf.mistakes import host_warning
-from gossip.host.announcing import announce_start
 from gossip.host.launch import Role
+from gossip.host.status_messages import announce_start
 from tests.support.waiting import DEADLINE, eventually
 
 REMOTE = {"GOSSIP_BOOTSTRAP_PEERS": "ws://node2.example:3001/ws"}

@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from gossip.host import process
-from gossip.utils.streams import IN_REQUEST, Streams
+from gossip.utils.open_streams import IN_REQUEST, Streams
 
 
 @pytest.fixture

@@ -65,12 +65,12 @@ MAY_IMPORT: dict[str, set[str]] = {
 """Maps each layer (a top-level module or package of `gossip`) to the layers that it may import."""
 
 OF_THE_NODE: dict[str, set[str]] = {
-    "client": {"gossip.__version__", "gossip.utils.loopback", "gossip.utils.secrecy", "httpx"},
+    "client": {"gossip.__version__", "gossip.utils.loopback", "gossip.utils.redaction", "httpx"},
     "cli": {
         *("gossip.__version__", "gossip.utils.escaping", "gossip.management.running"),
         "gossip.utils.prefixes",
         # Only `health` loads this, and only on a terminal.
-        "gossip.utils.explanations",
+        "gossip.utils.health_advice",
         # Only the commands that don't work on Windows load this.
         "gossip.utils.posix",
         # Only `import` and `export` load these.

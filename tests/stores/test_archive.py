@@ -15,7 +15,7 @@ from gossip.formats.json_scanner import ArchiveFault
 from gossip.stores.archive import BATCH, ImportProgress, export_chunks, has_table
 from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import stored_epoch, upsert_entries
-from gossip.utils.texts import lines
+from gossip.utils.charsets import lines
 from tests.stores.databases import database_at, stored
 from tests.stores.exports import LINE, read
 

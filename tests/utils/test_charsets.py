@@ -4,7 +4,7 @@ from io import BufferedReader, BytesIO
 
 import pytest
 
-from gossip.utils.texts import Undecodable, lines, utf8
+from gossip.utils.charsets import Undecodable, lines, utf8
 
 TEXT = "é\n€\n"
 MARKED = ("utf-8-sig", "utf-16", "utf-32")

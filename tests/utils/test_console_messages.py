@@ -8,7 +8,7 @@ import pytest
 from gossip.core.effects import NoticeKind
 from gossip.runtime.listeners import LISTENERS
 from gossip.runtime.watchers import OF_CHANGES
-from gossip.utils.sentences import SENTENCES, describe, placeholders
+from gossip.utils.console_messages import SENTENCES, describe, placeholders
 from tests.support.child_process import ROOT
 
 LOGGERS = {"log", "_log", "_warnings", "self._warnings", "self.sockets", "self"}

@@ -34,8 +34,8 @@ from gossip.host.process import BACKLOG, SOCKETS, accepted_sockets
 from gossip.runtime.websocket import NOT_A_LINK, UnprovenInput, message_limit
 from gossip.utils.asgi import Application, Message
 from gossip.utils.client_identity import CONNECTION, Connection
+from gossip.utils.http_errors import error_json
 from gossip.utils.loopback import is_loopback, is_loopback_address
-from gossip.utils.reasons import error_json
 from gossip.utils.stderr import unblocked
 from gossip.utils.unix_sockets import claim
 

@@ -27,8 +27,8 @@ from gossip.core.members.admission_rules import Admission
 from gossip.runtime.websocket import BudgetedReads, UnprovenInput
 from gossip.transport.tls import FollowedTls
 from gossip.utils.client_identity import Connection
+from gossip.utils.http_errors import error_json
 from gossip.utils.log import ThrottledWarnings
-from gossip.utils.reasons import error_json
 
 LINKS: Final = 0.4
 """The fraction of the sockets that may be WebSockets. The rest is reserved for HTTP clients.

@@ -29,8 +29,8 @@ from gossip.runtime.websocket import NOT_A_LINK, PING_INTERVAL, PING_TIMEOUT, me
 from gossip.transport.tls import FollowedTls, server_tls
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from gossip.utils.client_identity import CONNECTION
+from gossip.utils.http_errors import error_json
 from gossip.utils.log import get_logger
-from gossip.utils.reasons import error_json
 
 STARTS: Final = 64
 """How many GET requests may start in one iteration of the event loop.

@@ -24,8 +24,8 @@ from gossip.stores.files import sync, sync_path
 from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
 from gossip.stores.location import SQLITE_FILE
 from gossip.stores.sqlite import uri_to_read
+from gossip.utils.charsets import Undecodable, lines
 from gossip.utils.escaping import in_text
-from gossip.utils.texts import Undecodable, lines
 
 _MAGIC: Final = b"SQLite format 3\0"
 # Select NULL as the signature: the first release has no such column, and a restore doesn't need it.

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from gossip.host.announcing import HEALTH_POLL
+from gossip.host.status_messages import HEALTH_POLL
 from tests.support.cluster import with_key
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports

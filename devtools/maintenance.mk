@@ -87,11 +87,11 @@ dist: venv-dist ## Build the wheel and the sdist in dist/, and check them
 PLAIN := .venv-plain
 bench: venv-dev serf ## Measure for about 90 minutes, and write docs/benchmarks.md, its chart and docs/internals/benchmarks.md
 	@$(MAKE) --no-print-directory venv-runtime PYTHON=$(BIN)/python VENV=$(PLAIN)
-	@$(CLEAN) $(BIN)/python -m tests.benchmarks --python $(PLAIN)/bin/python --write docs
+	@$(CLEAN) $(BIN)/python -m tests.long.benchmarks --python $(PLAIN)/bin/python --write docs
 
 SOAK_SECONDS ?= 1200
 soak: venv-dev ## Break eight real nodes on purpose for SOAK_SECONDS; ARGS are passed on
-	@$(CLEAN) $(BIN)/python -m tests.soak --seconds $(SOAK_SECONDS) $(ARGS)
+	@$(CLEAN) $(BIN)/python -m tests.long.soak --seconds $(SOAK_SECONDS) $(ARGS)
 
 prove-convergence: venv-dev ## Run the long simulations
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_convergence
@@ -106,13 +106,13 @@ prove-new-seeds: venv-dev ## Run prove-state and prove-members on random seeds; 
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_new_seeds $(ARGS)
 
 prove-crash: venv-dev ## Kill nodes at random instants
-	@$(CLEAN) $(BIN)/python -m tests.crash.prove_crash $(ARGS)
+	@$(CLEAN) $(BIN)/python -m tests.long.crash.prove_crash $(ARGS)
 
 prove-replacement: venv-dev ## Replace five real nodes with 100,000 keys one by one, under writes
-	@$(CLEAN) $(BIN)/python -m tests.replacement.prove_replacement $(ARGS)
+	@$(CLEAN) $(BIN)/python -m tests.long.replacement.prove_replacement $(ARGS)
 
 prove-upgrade: venv-dev ## Upgrade up to eighty real nodes of earlier releases one by one, under writes
-	@$(CLEAN) $(BIN)/python -m tests.interop.prove_upgrade $(ARGS)
+	@$(CLEAN) $(BIN)/python -m tests.compatibility.interop.prove_upgrade $(ARGS)
 
 prove-detector: venv-dev ## Check that hours of packet loss remove no living member
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_detector $(ARGS)
@@ -124,7 +124,7 @@ prove-split: venv-dev ## Cut a cluster of a thousand nodes in two for an hour, a
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_split $(ARGS)
 
 prove-hostile: venv-dev ## Send mutated frames to the core
-	@$(CLEAN) $(BIN)/python -m tests.property.prove_hostile $(ARGS)
+	@$(CLEAN) $(BIN)/python -m tests.gossip.core.property.prove_hostile $(ARGS)
 
 # uv chooses versions, which pip cannot do for other Pythons or for the lower ends of ranges. It has
 # an environment of its own, because the others cannot be made before it has chosen.

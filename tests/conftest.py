@@ -116,8 +116,8 @@ class _NoNodeInMemory(Lookup):
 def _no_node_in_memory() -> None:
     """Disable the in-memory node that the testing plugin provides automatically.
 
-    That node is meant for users' tests, which tests/testing/test_runners.py covers. Our own tests
-    need to see what happens when no node is running.
+    That node is meant for users' tests, which tests/gossip/testing/test_runners.py covers. Our
+    own tests need to see what happens when no node is running.
     """
     registry.set_fallback(_NoNodeInMemory())
 
@@ -165,7 +165,7 @@ def postgres_url(postgres_server: Postgres, django_db_blocker: DjangoDbBlocker) 
     from django.core.management import call_command
 
     # Import this here, because it imports models and so needs Django to be set up.
-    from tests.stores.databases import database_on
+    from tests.gossip.stores.databases import database_on
 
     url = postgres_server.url(postgres_server.new_database())
     with django_db_blocker.unblock(), database_on(url) as alias:

@@ -4,7 +4,8 @@
                                     ▲
     services ──── NodeInterface ────┘
 
-The contract tests in `tests/contracts` check the implementations of `Journal` and `NodeInterface`.
+The contract tests in `tests/gossip/runtime/contracts` check the implementations of `Journal` and
+`NodeInterface`.
 """
 
 import asyncio

@@ -1,7 +1,8 @@
 """Lists the public surface: everything that users' programs, scripts and monitoring rely on.
 
 `vectors/surface.json` holds the surface of the last release. Regenerate it with
-`python -m tests.surface` when you change the version, or after a removal that is in the changelog.
+`python -m tests.compatibility.surface` when you change the version, or after a removal that is in
+the changelog.
 
 A surface maps each public name to its parts, such as the parameters of a function, the flags of a
 command or the fields of a response. Each part maps to its default or its type, or to `None` if the
@@ -37,8 +38,8 @@ Parts: TypeAlias = dict[str, str | None]
 Surface: TypeAlias = dict[str, Parts]
 Names: TypeAlias = Iterator[tuple[str, Parts]]
 
-ROOT = Path(__file__).parent.parent
-RELEASED = ROOT / "tests/vectors/surface.json"
+ROOT = Path(__file__).parents[2]
+RELEASED = ROOT / "tests/compatibility/vectors/surface.json"
 MODULES = (
     *("gossip", "gossip.background", "gossip.cache", "gossip.core.errors", "gossip.layer"),
     *("gossip.scaled", "gossip.services", "gossip.signals", "gossip.sim.scenario"),
@@ -206,7 +207,7 @@ def _fields(schema: Any, schemas: dict[str, Any]) -> Iterator[str]:
 
 
 def _errors() -> Names:
-    from tests import surface_errors
+    from tests.compatibility import surface_errors
 
     yield "error effects", dict.fromkeys(typing.get_args(Effect), "")
     yield from ((f"error reason {reason}", {"effect": it}) for reason, it in EFFECTS.items())

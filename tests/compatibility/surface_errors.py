@@ -1,4 +1,4 @@
-"""Lists the HTTP errors for `tests.surface`: their statuses, messages, reasons and effects."""
+"""Lists the HTTP errors for `surface`: their statuses, messages, reasons and effects."""
 
 import ast
 import asyncio
@@ -9,7 +9,7 @@ from gossip.api.handler import ApiHandler
 from gossip.testing import memory_node
 from tests.support.asgi import ask, scope
 
-ROOT = Path(__file__).parent.parent
+ROOT = Path(__file__).parents[2]
 REQUESTS = (
     "GET /gossip/nothing",
     "GET /gossip/data/missing",

@@ -3,7 +3,7 @@
 import pytest
 
 import gossip
-from tests import surface
+from tests.compatibility import surface
 
 
 def test_public_api_is_backward_compatible_with_last_release() -> None:
@@ -14,7 +14,7 @@ def test_public_api_is_backward_compatible_with_last_release() -> None:
 
 def test_current_version_has_api_snapshot_and_changelog_entry() -> None:
     version, _ = surface.released()
-    assert version == gossip.__version__, "run `python -m tests.surface`"
+    assert version == gossip.__version__, "run `python -m tests.compatibility.surface`"
     assert f"\n## {version} " in (surface.ROOT / "CHANGELOG.md").read_text()
 
 

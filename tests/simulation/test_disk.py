@@ -1,4 +1,4 @@
-"""The simulated disk behaves as `tests/contracts/test_journal.py` requires of the real stores."""
+"""The simulated disk behaves as the journal's contract tests require of the real stores."""
 
 import random
 

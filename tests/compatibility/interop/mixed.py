@@ -9,9 +9,9 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from typing import Any, TypeVar
 
-from tests.interop.double.double import Double
-from tests.interop.double.javascript import UNDEFINED
-from tests.interop.double.settings import Settings, Timers
+from tests.compatibility.interop.double.double import Double
+from tests.compatibility.interop.double.javascript import UNDEFINED
+from tests.compatibility.interop.double.settings import Settings, Timers
 from tests.support.node_client import Client
 from tests.support.node_process import NodeProcess, started
 from tests.support.waiting import DEADLINE, eventually

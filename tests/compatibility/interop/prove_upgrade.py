@@ -1,6 +1,6 @@
 """Check a rolling upgrade of real nodes from an earlier release, during writes and deletes.
 
-python -m tests.interop.prove_upgrade
+python -m tests.compatibility.interop.prove_upgrade
 
 Each seed selects a cluster. Seed 1 has 40 nodes of 0.5.0, with a cluster key. Seed 2 has 40 nodes
 of 0.3.0, which keeps only 18 connections in a cluster of that size and closes the rest. The
@@ -18,7 +18,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from gossip.core.limits import Limits
-from tests.interop.upgrade_traffic import UpgradeTraffic
+from tests.compatibility.interop.upgrade_traffic import UpgradeTraffic
 from tests.support import proof
 from tests.support.cluster import Cluster, with_key
 from tests.support.earlier_releases import (

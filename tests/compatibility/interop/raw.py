@@ -12,8 +12,8 @@ from websockets.asyncio.client import connect
 from websockets.asyncio.connection import Connection
 from websockets.asyncio.server import ServerConnection, serve
 
-from tests.interop.double.double import Double
-from tests.interop.double.settings import Settings, Timers
+from tests.compatibility.interop.double.double import Double
+from tests.compatibility.interop.double.settings import Settings, Timers
 from tests.support.closed_port import CLOSED
 from tests.support.waiting import DEADLINE, until
 

@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from tests.interop.double.double import Double
-from tests.interop.double.settings import Settings, Timers
-from tests.interop.mixed import SETTINGS, TIMERS, active, data, running, soon
-from tests.interop.raw import NOWHERE
+from tests.compatibility.interop.double.double import Double
+from tests.compatibility.interop.double.settings import Settings, Timers
+from tests.compatibility.interop.mixed import SETTINGS, TIMERS, active, data, running, soon
+from tests.compatibility.interop.raw import NOWHERE
 from tests.support.long_timeouts import LONG_TIMEOUTS
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports

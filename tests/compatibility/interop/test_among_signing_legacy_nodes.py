@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from tests.interop.double.double import Double
-from tests.interop.double.settings import Settings
-from tests.interop.mixed import SETTINGS, TIMERS, active, soon
-from tests.interop.raw import NOWHERE
+from tests.compatibility.interop.double.double import Double
+from tests.compatibility.interop.double.settings import Settings
+from tests.compatibility.interop.mixed import SETTINGS, TIMERS, active, soon
+from tests.compatibility.interop.raw import NOWHERE
 from tests.support.node_client import Client
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports

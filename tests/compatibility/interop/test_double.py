@@ -13,10 +13,10 @@ from typing import Any
 import pytest
 from websockets.asyncio.client import connect
 
-from tests.interop.double.double import Double
-from tests.interop.double.settings import Settings
-from tests.interop.double.wire import now_ms
-from tests.interop.raw import (
+from tests.compatibility.interop.double.double import Double
+from tests.compatibility.interop.double.settings import Settings
+from tests.compatibility.interop.double.wire import now_ms
+from tests.compatibility.interop.raw import (
     FAST,
     NOWHERE,
     QUICK_DIALS,

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.interop.double.javascript import (
+from tests.compatibility.interop.double.javascript import (
     UNDEFINED,
     greater,
     map_key,
@@ -13,7 +13,7 @@ from tests.interop.double.javascript import (
     to_number,
     truthy,
 )
-from tests.interop.double.jsontext import parse, stringify
+from tests.compatibility.interop.double.jsontext import parse, stringify
 
 
 @pytest.mark.parametrize(

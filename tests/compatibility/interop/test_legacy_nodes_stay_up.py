@@ -10,10 +10,10 @@ from pathlib import Path
 
 from websockets.asyncio.client import connect
 
-from tests.interop.double.double import Double
-from tests.interop.double.settings import Settings
-from tests.interop.mixed import SETTINGS, TIMERS, active, data, running, soon
-from tests.interop.raw import NOWHERE
+from tests.compatibility.interop.double.double import Double
+from tests.compatibility.interop.double.settings import Settings
+from tests.compatibility.interop.mixed import SETTINGS, TIMERS, active, data, running, soon
+from tests.compatibility.interop.raw import NOWHERE
 from tests.support.frames import legacy_join
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports

@@ -8,9 +8,9 @@ from collections.abc import Iterable
 
 import pytest
 
-from tests.interop.double.double import Double
-from tests.interop.double.settings import Timers
-from tests.interop.raw import mesh
+from tests.compatibility.interop.double.double import Double
+from tests.compatibility.interop.double.settings import Timers
+from tests.compatibility.interop.raw import mesh
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.full

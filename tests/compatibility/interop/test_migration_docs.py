@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.interop.double.double import Double
-from tests.interop.mixed import SETTINGS, data, legacy, running, soon
+from tests.compatibility.interop.double.double import Double
+from tests.compatibility.interop.mixed import SETTINGS, data, legacy, running, soon
 from tests.support.cli_process import Ended, Script
 from tests.support.manual import Command, commands, text_of
 from tests.support.manual_shell import ManualShell

@@ -14,8 +14,8 @@ from typing import NamedTuple
 import pytest
 import pytest_asyncio
 
-from tests.interop.double.double import Double
-from tests.interop.mixed import (
+from tests.compatibility.interop.double.double import Double
+from tests.compatibility.interop.mixed import (
     IDLE_ROUNDS,
     SETTINGS,
     active,
@@ -27,7 +27,7 @@ from tests.interop.mixed import (
     soon,
     versions,
 )
-from tests.interop.raw import NOWHERE, about
+from tests.compatibility.interop.raw import NOWHERE, about
 from tests.support.closed_port import CLOSED
 from tests.support.cluster import Cluster
 from tests.support.node_client import Client, dialed

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from tests.interop.double.double import Double
-from tests.interop.double.settings import Settings
-from tests.interop.mixed import (
+from tests.compatibility.interop.double.double import Double
+from tests.compatibility.interop.double.settings import Settings
+from tests.compatibility.interop.mixed import (
     IDLE_ROUNDS,
     SETTINGS,
     TIMERS,
@@ -19,7 +19,7 @@ from tests.interop.mixed import (
     running,
     soon,
 )
-from tests.interop.raw import NOWHERE
+from tests.compatibility.interop.raw import NOWHERE
 from tests.support.node_client import Client
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.interop.mixed import SETTINGS, active, agree, legacy, running, soon
+from tests.compatibility.interop.mixed import SETTINGS, active, agree, legacy, running, soon
 from tests.support.cluster import Cluster
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port

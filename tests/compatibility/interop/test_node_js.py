@@ -10,7 +10,7 @@ import pytest
 
 from gossip.core.limits import Limits
 from gossip.core.wire.addresses import gossip_url, node_js_takes
-from tests.interop.double.urls import dialable
+from tests.compatibility.interop.double.urls import dialable
 from tests.support.child_process import run_command
 from tests.support.system import program
 

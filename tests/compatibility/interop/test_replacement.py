@@ -8,8 +8,17 @@ from pathlib import Path
 
 import pytest
 
-from tests.interop.double.double import Double
-from tests.interop.mixed import SETTINGS, active, agree, data, legacy, listed, running, soon
+from tests.compatibility.interop.double.double import Double
+from tests.compatibility.interop.mixed import (
+    SETTINGS,
+    active,
+    agree,
+    data,
+    legacy,
+    listed,
+    running,
+    soon,
+)
 from tests.support.node_client import Client
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports

@@ -13,9 +13,9 @@ import httpx
 import pytest
 import pytest_asyncio
 
-from tests.interop.double.double import Double
-from tests.interop.double.settings import Settings
-from tests.interop.mixed import active, running, soon
+from tests.compatibility.interop.double.double import Double
+from tests.compatibility.interop.double.settings import Settings
+from tests.compatibility.interop.mixed import active, running, soon
 from tests.support.earlier_releases import FORMAT_2, checkout, run_from
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.interop.upgrade_traffic import UpgradeTraffic
+from tests.compatibility.interop.upgrade_traffic import UpgradeTraffic
 from tests.support.earlier_releases import (
     EARLIER_RELEASES,
     checkout,

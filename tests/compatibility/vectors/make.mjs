@@ -1,5 +1,5 @@
 // Writes values.json beside this file: what a JavaScript engine makes of JSON texts (E1), their
-// RFC 8785 form and hashes (section 10). Run with `node tests/vectors/make.mjs` after a change.
+// RFC 8785 form and hashes (section 10). Run with `node tests/compatibility/vectors/make.mjs` after a change.
 
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";

@@ -10,7 +10,7 @@ from gossip.admin.login_limit import (
     LoginLimit,
     TooManyAttempts,
 )
-from tests.client.virtual import Clock
+from tests.gossipnode.client.virtual import Clock
 
 
 def try_login(limit, client, proxy=None):

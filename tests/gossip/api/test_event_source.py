@@ -8,7 +8,7 @@ import pytest
 from gossip.api.handler import ApiHandler
 from gossip.host.application import NodeApplication
 from gossip.utils.asgi import Message, Scope
-from tests.api.event_clients import parse
+from tests.gossip.api.event_clients import parse
 from tests.support.api_fixtures import Configure
 from tests.support.asgi import Answer, ask, scope
 

@@ -10,7 +10,7 @@ from gossip.core.errors import Unavailable
 from gossip.core.replica.entries import Entry
 from gossip.runtime.interfaces import STEP
 from gossip.runtime.watch import QUEUED
-from tests.api.event_clients import browsing, following, heard
+from tests.gossip.api.event_clients import browsing, following, heard
 from tests.support.fake_node import FakeNode
 from tests.support.waiting import until
 

@@ -10,7 +10,7 @@ import pytest
 
 from gossip.core.user_messages import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.services import LIMITS, LONGEST_WAIT, SendRefused
-from tests.api.event_clients import browsing, heard, parse
+from tests.gossip.api.event_clients import browsing, heard, parse
 from tests.support.api_fixtures import Configure
 from tests.support.api_tokens import password
 from tests.support.fake_node import FakeNode

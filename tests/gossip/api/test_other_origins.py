@@ -6,7 +6,7 @@ import pytest
 from django.core.handlers.asgi import ASGIHandler
 
 from gossip.api.handler import ApiHandler
-from tests.api import access_table
+from tests.gossip.api import access_table
 from tests.support import consul_access_table
 from tests.support.api_fixtures import Configure
 from tests.support.asgi import ask, scope

@@ -17,7 +17,7 @@ from gossip.api.views.base import NodeView
 from gossip.conf.tokens import tokens_file
 from gossip.core.replica.entries import Entry
 from gossip.utils.asgi import Message
-from tests.api.access_table import PROBES, REQUESTS, WRITE
+from tests.gossip.api.access_table import PROBES, REQUESTS, WRITE
 from tests.support.api_fixtures import Configure
 from tests.support.api_tokens import (
     ANYBODY,
@@ -61,7 +61,7 @@ def views(patterns: list[URLPattern | URLResolver]) -> Iterator[Any]:
 
 async def test_access_table_covers_every_method_of_every_route(fake: FakeNode) -> None:
     paths = {resolve(where).func: where for _, where, _, _ in REQUESTS}
-    # Skip the routes under /v1/, which tests/consul/test_access.py covers in the same way.
+    # Skip the routes under /v1/, which tests/gossip/consul/test_access.py covers in the same way.
     ours = {
         view
         for view in views(get_resolver("gossip.urls").url_patterns)

@@ -17,7 +17,7 @@ from gossip.conf import load
 from gossip.conf.tokens import TokensFile, tokens_file
 from gossip.core.errors import ConfigurationError
 from gossip.core.replica.entries import Entry
-from tests.api.event_clients import Browser, following, heard
+from tests.gossip.api.event_clients import Browser, following, heard
 from tests.support.api_fixtures import Configure
 from tests.support.api_tokens import table
 from tests.support.asgi import scope

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.cache.site.process import Site
+from tests.gossip.cache.site.process import Site
 from tests.support.node_client import Client
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports

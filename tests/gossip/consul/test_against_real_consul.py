@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.consul.programs import running
+from tests.gossip.consul.programs import running
 from tests.support.child_process import ROOT
 from tests.support.node_client import Answer, Client
 from tests.support.node_process import NodeProcess

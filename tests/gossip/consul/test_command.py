@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.consul.programs import environment, running
+from tests.gossip.consul.programs import environment, running
 from tests.support.child_process import run_command
 from tests.support.node_process import NodeProcess
 from tests.support.system import program

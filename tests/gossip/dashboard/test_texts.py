@@ -1,12 +1,11 @@
 """The status page has a label for every reason for which the core rejects input."""
 
 import re
-from pathlib import Path
 
 from gossip.dashboard.texts import REFUSED
+from tests.support.child_process import ROOT
 
-PROJECT = Path(__file__).parents[2]
-CORE = PROJECT / "gossip" / "core"
+CORE = ROOT / "gossip" / "core"
 COUNTED = re.compile(
     r"""(?: \.refuse\( | \.reject\(link,\s | \bwhy\s=\s | [A-Z][a-z]+Fault\( ) "([a-z-]+)\"""",
     re.VERBOSE,

@@ -9,7 +9,7 @@ from gossip.runtime.interfaces import EpochOver
 from gossip.stores.backlog import Backlog
 from gossip.stores.loading import begin_epoch
 from gossip.stores.transactions import Transactions
-from tests.stores.databases import database_at
+from tests.gossip.stores.databases import database_at
 
 CONFIG = Config(node_id="me", public_key="", gossip_endpoint=None, api_endpoint="")
 

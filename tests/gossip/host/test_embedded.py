@@ -24,7 +24,7 @@ from tests.support.ports import free_port
 from tests.support.raw_sockets import get, opened, read_to_end, request
 from tests.support.waiting import eventually
 
-APPLICATION = "tests.host.site.asgi:application"
+APPLICATION = "tests.gossip.host.site.asgi:application"
 SERVERS = {
     "daphne": f"daphne -p {{port}} --websocket-max-message-size 2000 {APPLICATION}",
     "runserver": "django runserver --noreload {port}",
@@ -68,7 +68,7 @@ def observe(server: str, directory: Path, peer: NodeProcess | None) -> dict[str,
     directory.mkdir()
     port = free_port()
     env = {
-        "DJANGO_SETTINGS_MODULE": "tests.host.site.settings",
+        "DJANGO_SETTINGS_MODULE": "tests.gossip.host.site.settings",
         "PUBLIC_URL": "/static",
         "PORT": str(port),
     }
@@ -116,12 +116,12 @@ def test_event_stream_ends_on_sigterm_even_if_asgi_scope_has_no_server_address(
     """`test_server_reloads_and_crashes.py` covers the servers whose listening socket is found."""
     port = free_port()
     env = {
-        "DJANGO_SETTINGS_MODULE": "tests.host.site.settings",
+        "DJANGO_SETTINGS_MODULE": "tests.gossip.host.site.settings",
         "WITH_NODE": "1",
         "PORT": str(port),
         "GOSSIP_DRAIN_TIME": drain_time,
     }
-    typed = f"-m uvicorn --port {port} tests.host.site.asgi:without_address"
+    typed = f"-m uvicorn --port {port} tests.gossip.host.site.asgi:without_address"
     with serve(typed, env, tmp_path) as process:
         eventually(lambda: answer(port, "/"))
         with opened(port, get(b"/cluster/gossip/events", b"Connection: close")) as sock:
@@ -234,7 +234,7 @@ def test_warning_about_missing_lifespan_is_logged_once_if_lifespan_is_disabled(
 ) -> None:
     port = free_port()
     env = {
-        "DJANGO_SETTINGS_MODULE": "tests.host.site.settings",
+        "DJANGO_SETTINGS_MODULE": "tests.gossip.host.site.settings",
         "WITH_NODE": "1",
         "PORT": str(port),
     }

@@ -11,7 +11,7 @@ from structlog.testing import capture_logs
 from gossip import background
 from gossip.background import WithJobs, run_in_background
 from gossip.services import Unavailable
-from tests.stores.databases import database_on
+from tests.gossip.stores.databases import database_on
 from tests.support.waiting import DEADLINE, until
 
 

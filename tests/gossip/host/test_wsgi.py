@@ -50,7 +50,7 @@ class Site:
 
     def serve(self, options: str, application: str = "wsgi:application", **variables: str) -> None:
         env = checkout_environment(
-            DJANGO_SETTINGS_MODULE="tests.host.wsgi_site.settings",
+            DJANGO_SETTINGS_MODULE="tests.gossip.host.wsgi_site.settings",
             GOSSIP_DATA_DIR=str(self.node.data_dir),
         )
         typed = f"-m gunicorn -b 127.0.0.1:{self._port} --no-control-socket {options} {application}"

@@ -20,7 +20,7 @@ from gossip.signals import (
     send_messages,
 )
 from gossip.testing import MemoryNode, memory_node
-from tests.stores.databases import database_at
+from tests.gossip.stores.databases import database_at
 from tests.support.fake_node import FakeHandle, FakeNode
 from tests.support.waiting import DEADLINE, until
 

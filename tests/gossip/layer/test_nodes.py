@@ -28,13 +28,13 @@ TOKEN = "a-token-that-is-long-enough-for-a-node"
 
 
 class Web(NodeProcess):
-    """A process that serves an application of `tests.layer.site`."""
+    """A process that serves an application of `tests.gossip.layer.site`."""
 
     migrates = True
 
     def command(self) -> list[str]:
         module = "embedded" if "SITE_LAYERS" in self.settings else "standalone"
-        application = f"tests.layer.site.{module}:application"
+        application = f"tests.gossip.layer.site.{module}:application"
         return [sys.executable, "-m", "uvicorn", "--port", str(self.port), application]
 
 
@@ -110,7 +110,7 @@ class Stage:
         cure = {"socket_timeout": 10} if backend == LISTS else {}
         config = {} if backend == MEMORY else {"hosts": [{"address": self.redis.tcp_url} | cure]}
         layers = {"default": {"BACKEND": backend, "CONFIG": config}} if backend else {}
-        module = "tests.layer.site.settings"
+        module = "tests.gossip.layer.site.settings"
         return self.start(DJANGO_SETTINGS_MODULE=module, SITE_LAYERS=json.dumps(layers), **settings)
 
     def scaled(self, name: str, **settings: str) -> dict[str, str]:

@@ -13,7 +13,7 @@ from gossip.rpc.server import Address, RpcServer, local_address, serve_locally
 from gossip.runtime.interfaces import STEP
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
-from tests.stores.databases import database_at
+from tests.gossip.stores.databases import database_at
 from tests.support.fake_hub import Listening
 from tests.support.fake_node import FakeNode
 from tests.support.waiting import until

@@ -24,7 +24,7 @@ from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, WatchEnded
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
-from tests.rpc.fake_worker import STORED, World, alias, world
+from tests.gossip.rpc.fake_worker import STORED, World, alias, world
 from tests.support.fake_node import FakeNode
 from tests.support.waiting import DEADLINE, until
 

@@ -6,7 +6,7 @@ import pytest_asyncio
 from gossip.core.events import FrameReceived, LinkClosed, LinkId, LinkOpened
 from gossip.runtime.connections import WAITING_FRAMES, WAITING_SIZE, LinkConnection
 from gossip.runtime.inbox import Inbox
-from tests.runtime.queue_readers import drain
+from tests.gossip.runtime.queue_readers import drain
 from tests.support.runtime_fakes import MemoryWire
 from tests.support.waiting import DEADLINE, until
 

@@ -23,7 +23,7 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.runtime.engine import Engine, Loaded
 from gossip.runtime.interfaces import EpochOver
 from gossip.runtime.registry import running
-from tests.runtime.engine_with_fakes import PEER, SLICES, MemoryPast, World
+from tests.gossip.runtime.engine_with_fakes import PEER, SLICES, MemoryPast, World
 from tests.support.runtime_fakes import (
     MemoryJournal,
     MemoryWire,

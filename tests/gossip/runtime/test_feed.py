@@ -16,7 +16,7 @@ from gossip.runtime.watch import (
     WatchRefused,
 )
 from gossip.runtime.watchers import INTERNAL, WATCHERS, WatchCounts
-from tests.runtime.queue_readers import EVERYTHING, begin
+from tests.gossip.runtime.queue_readers import EVERYTHING, begin
 from tests.support.waiting import DEADLINE, until
 
 JOINED = Notice(NoticeKind.PEER_JOINED, "0xpeer", "ws://peer/ws")

@@ -10,7 +10,7 @@ from gossip.core.errors import Unsure
 from gossip.core.events import WriteRequested
 from gossip.core.replica.entries import Entry
 from gossip.services.reads import Listing, aslices_of
-from tests.runtime.engine_with_fakes import World
+from tests.gossip.runtime.engine_with_fakes import World
 from tests.support.waiting import DEADLINE
 
 ENTRY = Entry("k", 1, b"1")

@@ -11,7 +11,7 @@ from gossip.core.events import (
     WriteRequested,
 )
 from gossip.runtime.inbox import AHEAD_OF_TIMERS, Inbox
-from tests.runtime.queue_readers import drain
+from tests.gossip.runtime.queue_readers import drain
 
 
 class Frames:

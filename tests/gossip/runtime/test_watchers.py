@@ -11,7 +11,7 @@ from gossip.runtime.feed import Feed
 from gossip.runtime.watch import ChangeFilter, WatchEnded, WatchRefused
 from gossip.runtime.watchers import AT_ONCE
 from gossip.services import LIMITS
-from tests.runtime.queue_readers import begin
+from tests.gossip.runtime.queue_readers import begin
 
 VALUE = b"1" * 10_000
 

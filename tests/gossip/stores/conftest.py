@@ -4,7 +4,7 @@ from pathlib import Path
 import pytest
 from pytest_django import DjangoDbBlocker
 
-from tests.stores.databases import database_at, emptied
+from tests.gossip.stores.databases import database_at, emptied
 
 
 @pytest.fixture

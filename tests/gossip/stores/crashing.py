@@ -1,6 +1,6 @@
 """Kill this process at one step of the journal, and print the writes acknowledged until then.
 
-    python -m tests.stores.crashing STEP
+    python -m tests.gossip.stores.crashing STEP
 
 runs five transactions, each with every change that a transaction can have, and kills itself at this
 step of the third. Each line of standard output is a key whose write was acknowledged.

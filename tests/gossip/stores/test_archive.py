@@ -16,8 +16,8 @@ from gossip.stores.archive import BATCH, ImportProgress, export_chunks, has_tabl
 from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import stored_epoch, upsert_entries
 from gossip.utils.charsets import lines
-from tests.stores.databases import database_at, stored
-from tests.stores.exports import LINE, read
+from tests.gossip.stores.databases import database_at, stored
+from tests.gossip.stores.exports import LINE, read
 
 LATEST = 10**13
 ENTRIES = [

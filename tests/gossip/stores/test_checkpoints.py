@@ -15,7 +15,7 @@ from gossip.stores import journal as module
 from gossip.stores.pinned_file import is_lost
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sqlite import EARLIER
-from tests.stores.journals import running
+from tests.gossip.stores.journals import running
 from tests.support.waiting import until
 
 SIZE = 1_000 * 4_096

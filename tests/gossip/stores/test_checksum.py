@@ -12,7 +12,7 @@ from gossip.models import DamagedRow, EntryRow
 from gossip.stores import integrity
 from gossip.stores.loading import load_damaged, restore_entries
 from gossip.stores.rows import upsert_entries
-from tests.stores.databases import execute, stored
+from tests.gossip.stores.databases import execute, stored
 
 HASHED = {"key", "version", "value", "expires_at", "value_hash", "entry_hash"}
 """The columns in which the hashes reveal damage."""

@@ -8,8 +8,8 @@ from pytest_django import DjangoDbBlocker
 
 from gossip.stores.loading import begin_epoch, load_entries, load_peers
 from gossip.stores.migrating import prepare_database
-from tests.stores.crashing import DIES_IN, STEPS
-from tests.stores.databases import database_at
+from tests.gossip.stores.crashing import DIES_IN, STEPS
+from tests.gossip.stores.databases import database_at
 from tests.support.child_process import clean_environment, run_python
 
 
@@ -18,7 +18,7 @@ def crash(step: str, data_dir: Path) -> list[str]:
     env = clean_environment(
         DJANGO_SETTINGS_MODULE="gossipnode.settings", GOSSIP_DATA_DIR=str(data_dir)
     )
-    ended = run_python("-m", "tests.stores.crashing", step, env=env, status=-signal.SIGKILL)
+    ended = run_python("-m", "tests.gossip.stores.crashing", step, env=env, status=-signal.SIGKILL)
     return ended.stdout.split()
 
 

@@ -26,9 +26,9 @@ from gossip.stores.integrity import entry_from_row
 from gossip.stores.loading import begin_epoch, load_damaged, load_entries, restore_entries
 from gossip.stores.rows import entry_to_row, upsert_entries
 from gossip.stores.sync_status import write_sync_status
-from tests.stores import exports
-from tests.stores.databases import execute
-from tests.stores.journals import running
+from tests.gossip.stores import exports
+from tests.gossip.stores.databases import execute
+from tests.gossip.stores.journals import running
 
 A, K, Z = (Entry(key, 5, b'{"b":1,"a":2}', 900, 7, "me") for key in "akz")
 ANYWHERE = [

@@ -19,13 +19,13 @@ from gossip.stores import journal as module
 from gossip.stores import transactions
 from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import upsert_entries
-from tests.stores.databases import (
+from tests.gossip.stores.databases import (
     every_connection,
     execute,
     locked,
     paused_transactions,
 )
-from tests.stores.journals import Answers, opened, running, stored
+from tests.gossip.stores.journals import Answers, opened, running, stored
 from tests.support.waiting import DEADLINE, until
 
 

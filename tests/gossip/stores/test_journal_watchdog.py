@@ -14,8 +14,8 @@ from gossip.core.events import RequestId
 from gossip.core.replica.entries import Entry
 from gossip.stores import journal as hanging
 from gossip.stores.journal import HANG_POLLS, Watchdog
-from tests.stores.databases import locked
-from tests.stores.journals import running, stored
+from tests.gossip.stores.databases import locked
+from tests.gossip.stores.journals import running, stored
 from tests.support.waiting import until
 
 

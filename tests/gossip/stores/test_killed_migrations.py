@@ -36,7 +36,7 @@ class Databases:
         variables = {"GOSSIP_DATA_DIR": str(self._directory)}
         if self._server:
             variables["DATABASE_URL"] = self._server.url("postgres")
-        program = [sys.executable, "-m", "tests.stores.killed_migrations", way]
+        program = [sys.executable, "-m", "tests.gossip.stores.killed_migrations", way]
         run_command(
             [*program, *map(":".join, moments.items())],
             env=clean_environment() | variables | {"DJANGO_SETTINGS_MODULE": "gossipnode.settings"},

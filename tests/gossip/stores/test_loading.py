@@ -11,7 +11,7 @@ from gossip.core.replica.entries import Entry
 from gossip.stores.loading import begin_epoch, load_entries, load_peers
 from gossip.stores.migrating import prepare_database
 from gossip.stores.rows import upsert_entries
-from tests.stores.databases import execute
+from tests.gossip.stores.databases import execute
 
 
 @pytest.mark.parametrize("count", [0, 1, 3, 4, 7])

@@ -8,7 +8,7 @@ from pytest_django import DjangoDbBlocker
 from gossip.core.replica.entries import Entry
 from gossip.stores.location import database_name, external_database, keep_location, unused_state
 from gossip.stores.rows import upsert_entries
-from tests.stores.databases import database_at, database_on
+from tests.gossip.stores.databases import database_at, database_on
 
 SERVER = "postgres://me:secret@db.example/node?sslmode=require"
 """A database URL that the tests only parse, and never connect to."""

@@ -7,7 +7,7 @@ from gossip.core.errors import ConfigurationError
 from gossip.stores.files import prepare_directory
 from gossip.stores.loading import begin_epoch, load_entries
 from gossip.stores.migrating import prepare_database
-from tests.stores.databases import locked
+from tests.gossip.stores.databases import locked
 
 
 def test_a_first_start_creates_the_tables(empty: str) -> None:

@@ -1,4 +1,4 @@
-"""Escaping of strings for databases that reject U+0000. `tests/stores` tests real databases."""
+"""Escaping of strings for databases that reject U+0000. Other tests here use real databases."""
 
 from hypothesis import given
 from hypothesis import strategies as st

@@ -11,7 +11,7 @@ from gossip.stores.backlog import Backlog
 from gossip.stores.loading import begin_epoch
 from gossip.stores.pinned_file import is_lost, pinned
 from gossip.stores.transactions import Transactions
-from tests.stores.databases import database_at
+from tests.gossip.stores.databases import database_at
 from tests.support.node_process import migrated
 
 

@@ -24,8 +24,8 @@ from gossip.stores.loading import begin_epoch, load_entries, load_peers
 from gossip.stores.migrating import prepare_database
 from gossip.stores.rows import upsert_entries, upsert_peers
 from gossip.stores.transactions import Transactions
-from tests.stores.databases import database_on, emptied, paused_transactions
-from tests.stores.journals import Answers, stored
+from tests.gossip.stores.databases import database_on, emptied, paused_transactions
+from tests.gossip.stores.journals import Answers, stored
 from tests.support.postgres import Postgres
 from tests.support.waiting import eventually, until
 

@@ -20,7 +20,7 @@ from gossip.stores.rows import (
     upsert_entries,
     upsert_peers,
 )
-from tests.stores.databases import stored
+from tests.gossip.stores.databases import stored
 
 ASCENDING = (
     Entry("k", 1, b'"b"'),

@@ -9,7 +9,7 @@ from pytest_django import DjangoDbBlocker
 
 from gossip.stores.migrating import prepare_database
 from gossip.stores.sqlite import uri_to_read
-from tests.stores.databases import database_at
+from tests.gossip.stores.databases import database_at
 
 
 @pytest.fixture

@@ -5,14 +5,14 @@ import asyncio
 import doctest
 import inspect
 import re
-from pathlib import Path
 
 import pytest
 from django.dispatch import Signal
 
 from gossip import services, signals, testing
+from tests.support.child_process import ROOT
 
-REFERENCE = Path(__file__).parents[2] / "docs/reference/api.rst"
+REFERENCE = ROOT / "docs/reference/api.rst"
 EXPORTS = {name: getattr(module, name) for module in (services, testing) for name in module.__all__}
 FUNCTIONS = {name: export for name, export in EXPORTS.items() if inspect.isfunction(export)}
 METHODS = {

@@ -45,7 +45,7 @@ def test_no_assert_rewrite_warning_if_package_is_imported_before_pytest(package:
         "--noconftest",
         "-p",
         "no:cacheprovider",
-        "tests/vectors",
+        "tests/compatibility/vectors",
     ]
     program = f"import {package}, pytest; pytest.main({arguments})"
     ended = run_python("-c", program, env={"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"})

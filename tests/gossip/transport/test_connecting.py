@@ -15,13 +15,13 @@ from gossip.runtime.interfaces import DialRefused
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.fetcher import HttpFetcher
 from gossip.transport.resolver import Resolver
+from tests.gossip.transport.loopback_links import HERE, linked, node
 from tests.support.certificate import certified
 from tests.support.fake_hub import Listening
 from tests.support.fake_resolver import leading_to, silent
 from tests.support.ports import free_port
 from tests.support.raw_http_server import http_peer, sized
 from tests.support.waiting import DEADLINE
-from tests.transport.loopback_links import HERE, linked, node
 
 THERE = "127.0.9.2"
 

@@ -12,11 +12,11 @@ from gossip.core.effects import Fetch
 from gossip.runtime.interfaces import FetchRefused
 from gossip.transport.fetcher import READ_SIZE, HttpFetcher
 from gossip.transport.resolver import Resolver
+from tests.gossip.transport.fetching import BODY, MOST, Pinned
 from tests.support.loop_clock import advance_clock
 from tests.support.ports import free_port
 from tests.support.raw_http_server import answer, chunked, chunks, http_peer, sized
 from tests.support.waiting import DEADLINE, until
-from tests.transport.fetching import BODY, MOST, Pinned
 
 CHUNKED = "Transfer-Encoding: chunked"
 

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from gossipnode.client import Client
-from tests.client.both_clients import Connect, Waited
-from tests.client.servers import Server, serving
+from tests.gossipnode.client.both_clients import Connect, Waited
+from tests.gossipnode.client.servers import Server, serving
 from tests.support.cluster import Cluster
 from tests.support.node_process import NodeProcess
 from tests.support.shared_node import node, url

@@ -18,8 +18,8 @@ from gossipnode.client import (
     endpoints,
     in_batches,
 )
-from tests.client.both_clients import Connect
-from tests.client.responses import answer, refused
+from tests.gossipnode.client.both_clients import Connect
+from tests.gossipnode.client.responses import answer, refused
 from tests.support.node_process import NodeProcess
 from tests.support.shared_node import url
 

@@ -16,7 +16,7 @@ from gossipnode.client import (
     WaitTimeout,
 )
 from gossipnode.client.endpoints import PAGE
-from tests.client.both_clients import Connect
+from tests.gossipnode.client.both_clients import Connect
 from tests.support.child_process import clean_environment, run_python
 from tests.support.closed_port import CLOSED
 from tests.support.node_process import NodeProcess

@@ -13,7 +13,7 @@ import pytest
 
 from gossipnode.client import AnswerLost, AsyncClient, BadRequest, Client, ClientError
 from gossipnode.client.connections import AsyncConnections, Connections
-from tests.client.servers import serving
+from tests.gossipnode.client.servers import serving
 from tests.support.certificate import certified
 from tests.support.shared_node import url
 from tests.support.waiting import until

@@ -28,7 +28,7 @@ from gossipnode.client import (
 )
 from gossipnode.client.failover import NodeSelector
 from gossipnode.client.retry import Attempts
-from tests.client.responses import answer, refused
+from tests.gossipnode.client.responses import answer, refused
 from tests.support.ports import free_port
 from tests.support.shared_node import url
 

@@ -11,7 +11,7 @@ import pytest
 from gossipnode.client import ConditionFailed, KeyMissing
 from gossipnode.client.failover import PROBES, NodeSelector
 from gossipnode.client.retry import Attempts
-from tests.client.virtual import SILENT, Clock, respond
+from tests.gossipnode.client.virtual import SILENT, Clock, respond
 
 
 class Caller:

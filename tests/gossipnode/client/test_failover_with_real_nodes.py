@@ -8,7 +8,7 @@ import pytest
 
 from gossipnode.client import AnswerLost, Client, Unreachable, Write
 from gossipnode.client import watch as following
-from tests.client.both_clients import Connect, Waited
+from tests.gossipnode.client.both_clients import Connect, Waited
 from tests.support.closed_port import CLOSED
 from tests.support.cluster import Cluster
 from tests.support.shared_node import url

@@ -11,8 +11,8 @@ from gossipnode.client import AnswerLost, Congested, Gap, Message, Unsupported, 
 from gossipnode.client.failover import NodeSelector
 from gossipnode.client.listen import QueryStream, Subscriber
 from gossipnode.client.retry import Attempts
-from tests.client.responses import answer, event, refused
-from tests.client.virtual import Clock, respond
+from tests.gossipnode.client.responses import answer, event, refused
+from tests.gossipnode.client.virtual import Clock, respond
 
 HELLO = b"event: hello\ndata: {}\n\n"
 SLOW = b'event: end\ndata: {"reason":"slow","message":"Too slow"}\n\n'

@@ -13,7 +13,7 @@ from gossipnode.client import (
     Message,
     Unreachable,
 )
-from tests.client.both_clients import Connect, Waited
+from tests.gossipnode.client.both_clients import Connect, Waited
 from tests.support.closed_port import CLOSED
 from tests.support.cluster import Cluster
 from tests.support.shared_node import url

@@ -9,7 +9,7 @@ from threading import Thread
 import pytest
 
 from gossipnode.client import Client, Unreachable
-from tests.client.both_clients import Connect
+from tests.gossipnode.client.both_clients import Connect
 from tests.support.closed_port import CLOSED
 from tests.support.node_process import NodeProcess, started
 from tests.support.ports import free_port

@@ -17,7 +17,7 @@ from gossipnode.client import (
 )
 from gossipnode.client.batches import Export
 from gossipnode.client.responses import describe_doubt, fields, require_caught_up
-from tests.client.responses import answer, refused
+from tests.gossipnode.client.responses import answer, refused
 
 
 def test_successful_response_returns_json_fields() -> None:

@@ -15,7 +15,7 @@ from gossipnode.client import (
 )
 from gossipnode.client.failover import NodeSelector
 from gossipnode.client.retry import LONGEST_DELAY, Attempts, backoff
-from tests.client.responses import URL
+from tests.gossipnode.client.responses import URL
 
 REQUEST = httpx.Request("GET", URL)
 NEVER_SENT = httpx.ConnectError("refused", request=REQUEST)

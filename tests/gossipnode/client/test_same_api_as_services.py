@@ -18,7 +18,7 @@ from gossip.testing import memory_node
 from gossipnode import client
 from gossipnode.client import batches
 from gossipnode.client.endpoints import FIRST
-from tests.client.both_clients import Waited
+from tests.gossipnode.client.both_clients import Waited
 from tests.support.node_process import NodeProcess
 from tests.support.shared_node import url
 from tests.support.waiting import eventually

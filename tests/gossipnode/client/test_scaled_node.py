@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from gossipnode.client import Client
-from tests.client.both_clients import Connect
+from tests.gossipnode.client.both_clients import Connect
 from tests.support.multi_process_node import ScaledNode
 from tests.support.nginx import nginx
 from tests.support.node_process import NodeProcess

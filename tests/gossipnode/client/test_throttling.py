@@ -15,8 +15,8 @@ from gossipnode.client.responses import fields, require_caught_up
 from gossipnode.client.retry import Attempts
 from gossipnode.client.watch import Watcher
 from gossipnode.client.watch_targets import KeysTarget
-from tests.client.responses import URL, answer
-from tests.client.virtual import Clock
+from tests.gossipnode.client.responses import URL, answer
+from tests.gossipnode.client.virtual import Clock
 
 USES = {
     "get": lambda client: client.get("k"),

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from gossipnode.client import Client, ConditionFailed
-from tests.client.both_clients import Connect
+from tests.gossipnode.client.both_clients import Connect
 from tests.support.nginx import NAME, Nginx, below_a_path, nginx
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port

@@ -19,7 +19,7 @@ from gossipnode.client.endpoints import KeyPage, Roster
 from gossipnode.client.failover import NodeSelector
 from gossipnode.client.watch import IDLE_TIMEOUT, Watcher, check_stream
 from gossipnode.client.watch_targets import KeysTarget, MembersTarget
-from tests.client.responses import URL, answer, event, refused, state, written
+from tests.gossipnode.client.responses import URL, answer, event, refused, state, written
 
 
 def follow(

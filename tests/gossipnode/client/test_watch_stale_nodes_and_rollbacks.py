@@ -9,8 +9,8 @@ from gossipnode.client.endpoints import KeyPage, Roster
 from gossipnode.client.failover import NodeSelector
 from gossipnode.client.watch import Watcher
 from gossipnode.client.watch_targets import KeysTarget, MembersTarget
-from tests.client.responses import event, written
-from tests.client.virtual import SILENT, Clock, respond
+from tests.gossipnode.client.responses import event, written
+from tests.gossipnode.client.virtual import SILENT, Clock, respond
 
 OLD = (
     Change("changed", "old", 1),

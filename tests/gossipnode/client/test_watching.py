@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from gossipnode.client import Change, Client, Refused
-from tests.client.both_clients import Connect, Waited
+from tests.gossipnode.client.both_clients import Connect, Waited
 from tests.support.network_fault_proxy import Network, Trouble
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 import httpx
 
 from gossipnode.client.failover import Probe
-from tests.client.responses import answer
+from tests.gossipnode.client.responses import answer
 
 SILENT = "silent"
 

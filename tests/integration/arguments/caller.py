@@ -2,7 +2,7 @@
 
 This runs as a separate process, because `gossip.services` uses an in-memory node under pytest:
 
-    python -m tests.arguments.caller LAYOUT PEER_URL [SAMPLE_SIZE]
+    python -m tests.integration.arguments.caller LAYOUT PEER_URL [SAMPLE_SIZE]
 
 The node is `inside` this process, `beside` it in another process, or in `memory`. With a sample
 size, only that many parameters are checked in each family of functions, such as `cache`.
@@ -26,9 +26,9 @@ from django.conf import settings
 from gossip import services
 from gossip.testing import memory_node
 from gossipnode import client
-from tests.arguments import public_functions
-from tests.arguments.generated import ABSURD, COMMON_MISTAKES, STRING_SUBCLASSES, places
-from tests.arguments.public_functions import PEER, Synced
+from tests.integration.arguments import public_functions
+from tests.integration.arguments.generated import ABSURD, COMMON_MISTAKES, STRING_SUBCLASSES, places
+from tests.integration.arguments.public_functions import PEER, Synced
 from tests.support.waiting import DEADLINE, eventually
 
 OURS = (services.GossipError, client.ClientError)

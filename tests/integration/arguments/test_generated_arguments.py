@@ -40,7 +40,7 @@ def check_calls(tmp_path, layout, fewest_calls, sample_size=0):
             running.enter_context(each)
         env = node.environment() | {"DJANGO_SETTINGS_MODULE": "gossipnode.settings"}
         url = f"http://127.0.0.1:{peer_port}"
-        command = "-m", "tests.arguments.caller", layout, url, str(sample_size)
+        command = "-m", "tests.integration.arguments.caller", layout, url, str(sample_size)
         # Checking every parameter takes a minute even on an idle machine.
         ended = run_python(*command, env=env, timeout=6 * DEADLINE, warm=True)
     *problems, total = ended.stdout.splitlines()

@@ -322,7 +322,7 @@ def test_pytest_runs_quick_tests_by_default_and_all_tests_of_named_file():
 
     plain, quick = (re.findall(".*::.*", it) for it in (collected(), collected("-m", "quick")))
     assert len(plain) == len(quick) > 1_000
-    file = "tests/stores/test_killed_migrations.py"
+    file = "tests/gossip/stores/test_killed_migrations.py"
     assert "postgres" in collected(file, without=("playwright", "schemathesis"))
 
 

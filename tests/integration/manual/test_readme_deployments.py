@@ -63,7 +63,7 @@ def test_readme_deploys_daphne_worker_and_redis_in_new_virtual_environment(tmp_p
         terminal.replacements = {
             "createsuperuser": f"createsuperuser --noinput --username {NAME} --email a@example.org",
             # The whole quick suite has its own run.
-            "pytest": "pytest tests/core/test_rounds.py",
+            "pytest": "pytest tests/gossip/core/test_rounds.py",
         }
         terminal.install("python3", [sys.executable])
         # This is the node of the quick start, which the reader stops first.

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from tests.cache.site.process import Site
+from tests.gossip.cache.site.process import Site
 from tests.support.multi_process_node import ScaledNode, Worker
 from tests.support.network_fault_proxy import Network
 from tests.support.node_client import dialed
@@ -209,7 +209,7 @@ class SiteWorker(Worker):
     """The worker of a site whose settings define neither a `node` cache nor a channel layer."""
 
     def command(self) -> list[str]:
-        options = ["--no-web", "--settings", "tests.cache.site.settings"]
+        options = ["--no-web", "--settings", "tests.gossip.cache.site.settings"]
         return [sys.executable, "-m", "django", "rungossip", *options]
 
 

@@ -1,7 +1,7 @@
 """Hostile frames, peers and clients must only increase a real node's counters.
 
 After each test, the node must still work, its memory growth must be below `MEMORY`, and it must
-have no more file descriptors than before. tests/core covers more kinds of invalid frames.
+have no more file descriptors than before. tests/gossip/core covers more kinds of invalid frames.
 """
 
 import socket

@@ -1,4 +1,4 @@
-"""Run benchmarks: `python -m tests.benchmarks [case …] [--write docs]`.
+"""Run benchmarks: `python -m tests.long.benchmarks [case …] [--write docs]`.
 
 The tables go to standard output, progress to standard error.
 """
@@ -11,7 +11,7 @@ import traceback
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from tests.benchmarks import (
+from tests.long.benchmarks import (
     caches,
     cold_start,
     copies,
@@ -33,8 +33,8 @@ from tests.benchmarks import (
     throughput,
     wsgi_reads,
 )
-from tests.benchmarks.case import Values
-from tests.benchmarks.record import Record, measured_revision
+from tests.long.benchmarks.case import Values
+from tests.long.benchmarks.record import Record, measured_revision
 from tests.support.git_revision import ROOT
 from tests.support.node_process import NodeProcess
 
@@ -142,7 +142,7 @@ def _missing(record: Record) -> list[str]:
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(prog="python -m tests.benchmarks")
+    parser = argparse.ArgumentParser(prog="python -m tests.long.benchmarks")
     parser.add_argument("cases", nargs="*", metavar="case", help=", ".join(CASES))
     parser.add_argument(
         "--write",

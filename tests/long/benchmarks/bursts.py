@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 import msgspec
 
 from gossip.services import LIMITS
-from tests.benchmarks.http import Connection
-from tests.benchmarks.streams import Stream, following, posting
+from tests.long.benchmarks.http import Connection
+from tests.long.benchmarks.streams import Stream, following, posting
 
 PATH = "/gossip/messages"
 PAUSE = 0.01

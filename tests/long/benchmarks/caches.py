@@ -4,8 +4,8 @@ import statistics
 import tempfile
 from pathlib import Path
 
-from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.cache.site.process import Site
+from tests.gossip.cache.site.process import Site
+from tests.long.benchmarks.case import Case, Figure, Unit, Values
 from tests.support.ports import free_port
 from tests.support.redis_server import valkey
 

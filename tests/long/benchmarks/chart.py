@@ -3,8 +3,8 @@
 import math
 from collections.abc import Mapping
 
-from tests.benchmarks import many
-from tests.benchmarks.case import Unit, Values
+from tests.long.benchmarks import many
+from tests.long.benchmarks.case import Unit, Values
 
 PATH = "images/replication-time.svg"
 """The path of the chart in the manual's directory."""

@@ -3,7 +3,7 @@
 import gc
 
 from gossip.sim.cluster import Cluster
-from tests.benchmarks.case import Case, Figure, Unit, Values
+from tests.long.benchmarks.case import Case, Figure, Unit, Values
 
 SIZES = 250, 1_000
 WITHIN, COUNTED = 2, 12

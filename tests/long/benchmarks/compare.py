@@ -1,4 +1,4 @@
-"""Compare this checkout with another: `python -m tests.benchmarks.compare ../release`.
+"""Compare this checkout with another: `python -m tests.long.benchmarks.compare ../release`.
 
 A three-node cluster of each checkout runs at the same time. The workloads of `three_nodes`
 alternate between the clusters, so that a busy machine slows both equally. Each line shows the ratio
@@ -20,11 +20,11 @@ from itertools import count, pairwise
 from pathlib import Path
 from statistics import median
 
-from tests.benchmarks import many, three_nodes
-from tests.benchmarks.case import Unit
-from tests.benchmarks.contenders import watched
-from tests.benchmarks.nodes import cluster, cpu
-from tests.benchmarks.three_nodes import Cost
+from tests.long.benchmarks import many, three_nodes
+from tests.long.benchmarks.case import Unit
+from tests.long.benchmarks.contenders import watched
+from tests.long.benchmarks.nodes import cluster, cpu
+from tests.long.benchmarks.three_nodes import Cost
 from tests.support.cluster import Cluster
 from tests.support.node_process import ROOT
 
@@ -137,7 +137,7 @@ def _share(unit: Unit, values: Sequence[float]) -> str:
 
 def main() -> None:
     """Compare this checkout with the one that is named on the command line."""
-    parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.compare")
+    parser = argparse.ArgumentParser(prog="python -m tests.long.benchmarks.compare")
     parser.add_argument("checkout", type=Path)
     size = parser.add_mutually_exclusive_group()
     size.add_argument("--keys", type=int, default=three_nodes.KEYS)

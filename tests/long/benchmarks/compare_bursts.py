@@ -1,4 +1,6 @@
-"""Compare bursts of writes in two checkouts: `python -m tests.benchmarks.compare_bursts ../old`.
+"""Compare bursts of writes in two checkouts.
+
+Run `python -m tests.long.benchmarks.compare_bursts ../old`.
 
 This measures only the rows for consecutive writes from the table of cluster sizes. The clusters run
 one after the other, so that each has the machine to itself, as it does for that table. The
@@ -11,9 +13,9 @@ import signal
 from itertools import count
 from pathlib import Path
 
-from tests.benchmarks import many
-from tests.benchmarks.case import Values
-from tests.benchmarks.contenders import watched
+from tests.long.benchmarks import many
+from tests.long.benchmarks.case import Values
+from tests.long.benchmarks.contenders import watched
 from tests.support.cluster import Cluster
 from tests.support.node_process import ROOT
 
@@ -29,7 +31,7 @@ async def _measure(cluster: Cluster) -> Values:
 
 def main() -> None:
     """Measure this checkout, and then the one that is named on the command line."""
-    parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.compare_bursts")
+    parser = argparse.ArgumentParser(prog="python -m tests.long.benchmarks.compare_bursts")
     parser.add_argument("checkout", type=Path)
     parser.add_argument("--nodes", type=int, default=100, help="the size of each cluster")
     options = parser.parse_args()

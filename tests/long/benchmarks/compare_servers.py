@@ -1,4 +1,6 @@
-"""Compare single nodes of several checkouts: `python -m tests.benchmarks.compare_servers ../old`.
+"""Compare single nodes of several checkouts.
+
+Run `python -m tests.long.benchmarks.compare_servers ../old`.
 
 All nodes run at the same time and take turns under load, so that a busy machine slows them equally.
 The figures are medians. The requirements of every checkout must be installed for this interpreter.
@@ -13,10 +15,10 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from tests.benchmarks.flooding import longest_answer
-from tests.benchmarks.http import get
-from tests.benchmarks.load import CONNECTIONS, flood, masked, requests, updates, write
-from tests.benchmarks.nodes import cpu, settle
+from tests.long.benchmarks.flooding import longest_answer
+from tests.long.benchmarks.http import get
+from tests.long.benchmarks.load import CONNECTIONS, flood, masked, requests, updates, write
+from tests.long.benchmarks.nodes import cpu, settle
 from tests.support.node_process import ROOT, Launch, NodeProcess
 from tests.support.ports import free_port
 
@@ -68,7 +70,7 @@ def compare(nodes: dict[str, NodeProcess], rounds: int) -> None:
 
 def main() -> None:
     """Compare this checkout with those on the command line, under `rungossip` and Daphne."""
-    parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.compare_servers")
+    parser = argparse.ArgumentParser(prog="python -m tests.long.benchmarks.compare_servers")
     parser.add_argument("checkouts", nargs="+", type=Path)
     parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args()

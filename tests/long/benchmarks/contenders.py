@@ -19,10 +19,10 @@ from typing import Any
 
 import msgspec
 
-from tests.benchmarks.http import Connection, write_once
-from tests.benchmarks.nodes import PATIENCE
-from tests.benchmarks.serf import Agent, Rpc
-from tests.benchmarks.streams import Stream, following, posting
+from tests.long.benchmarks.http import Connection, write_once
+from tests.long.benchmarks.nodes import PATIENCE
+from tests.long.benchmarks.serf import Agent, Rpc
+from tests.long.benchmarks.streams import Stream, following, posting
 from tests.support.cluster import Cluster
 from tests.support.node_process import NodeProcess
 

@@ -5,10 +5,10 @@ import time
 
 import msgspec
 
-from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.benchmarks.http import Connection, post
-from tests.benchmarks.load import percentile
-from tests.benchmarks.nodes import cluster
+from tests.long.benchmarks.case import Case, Figure, Unit, Values
+from tests.long.benchmarks.http import Connection, post
+from tests.long.benchmarks.load import percentile
+from tests.long.benchmarks.nodes import cluster
 
 WRITES = 300
 PAUSE = 0.02

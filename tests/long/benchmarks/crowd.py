@@ -12,8 +12,8 @@ import msgspec
 from websockets.exceptions import ConnectionClosed
 
 from gossip.core.replica.entries import Entry
-from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.benchmarks.nodes import PATIENCE, cpu, settle, single
+from tests.long.benchmarks.case import Case, Figure, Unit, Values
+from tests.long.benchmarks.nodes import PATIENCE, cpu, settle, single
 from tests.support.frames import WALL, exchange, record, row, rows
 from tests.support.member_table import death, deliver_rows, listening
 from tests.support.node_client import Client, Peer, dialed

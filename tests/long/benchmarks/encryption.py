@@ -5,7 +5,7 @@ import time
 
 from gossip.core.limits import Limits
 from gossip.core.wire.ciphers import KEY_SIZE, Cipher
-from tests.benchmarks.case import Case, Figure, Unit, Values
+from tests.long.benchmarks.case import Case, Figure, Unit, Values
 
 FRAMES = 200
 SIZE = Limits().frame_sent

@@ -8,10 +8,10 @@ from concurrent.futures import Future, ProcessPoolExecutor
 from functools import partial
 from multiprocessing import get_context
 
-from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.benchmarks.http import Connection, get
-from tests.benchmarks.load import flood, masked, updates
-from tests.benchmarks.nodes import TICK, settle, single
+from tests.long.benchmarks.case import Case, Figure, Unit, Values
+from tests.long.benchmarks.http import Connection, get
+from tests.long.benchmarks.load import flood, masked, updates
+from tests.long.benchmarks.nodes import TICK, settle, single
 from tests.support.node_process import NodeProcess
 
 FRAMES = 20_000

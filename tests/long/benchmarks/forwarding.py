@@ -7,7 +7,7 @@ import gc
 from statistics import median
 
 from gossip.sim.cluster import Cluster
-from tests.benchmarks.case import Case, Figure, Unit, Values
+from tests.long.benchmarks.case import Case, Figure, Unit, Values
 
 SIZES = 66, 250, 1_000
 WRITES = 20

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.benchmarks.case import Case, Figure, Unit, Values
+from tests.long.benchmarks.case import Case, Figure, Unit, Values
 from tests.support.acknowledged_writes import Ledger
 from tests.support.cluster import Cluster
 from tests.support.network_fault_proxy import Network

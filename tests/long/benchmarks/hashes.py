@@ -9,8 +9,8 @@ from zlib import crc32
 from gossip.core.limits import Limits
 from gossip.core.replica.tombstone_hashes import RECORD_BYTES
 from gossip.stores.location import SQLITE_FILE
-from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.benchmarks.nodes import PATIENCE, settle, single, start
+from tests.long.benchmarks.case import Case, Figure, Unit, Values
+from tests.long.benchmarks.nodes import PATIENCE, settle, single, start
 from tests.support.node_process import NodeProcess
 
 HASHES = Limits().tombstone_hashes

@@ -13,9 +13,9 @@ from statistics import median
 from gossip.services import LIMITS
 from gossip.stores.location import SQLITE_FILE
 from gossipnode.client import Client, Write, in_batches
-from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.benchmarks.documents import document
-from tests.benchmarks.nodes import PATIENCE, key_count, settle, single, start
+from tests.long.benchmarks.case import Case, Figure, Unit, Values
+from tests.long.benchmarks.documents import document
+from tests.long.benchmarks.nodes import PATIENCE, key_count, settle, single, start
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
 from tests.support.waiting import eventually

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from tests.benchmarks.http import Connection, post
+from tests.long.benchmarks.http import Connection, post
 
 CONNECTIONS = 32
 SECONDS = 1

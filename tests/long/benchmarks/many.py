@@ -19,11 +19,11 @@ from pathlib import Path
 from statistics import mean, median
 from typing import NamedTuple
 
-from tests.benchmarks.case import Case, Figure, Unit, Values, with_range
-from tests.benchmarks.contenders import Contender, Gossipnode, serf_cluster, watched
-from tests.benchmarks.load import percentile
-from tests.benchmarks.nodes import PATIENCE, REST, cpu
-from tests.benchmarks.three_nodes import Cost
+from tests.long.benchmarks.case import Case, Figure, Unit, Values, with_range
+from tests.long.benchmarks.contenders import Contender, Gossipnode, serf_cluster, watched
+from tests.long.benchmarks.load import percentile
+from tests.long.benchmarks.nodes import PATIENCE, REST, cpu
+from tests.long.benchmarks.three_nodes import Cost
 from tests.support.cluster import Cluster, with_key
 from tests.support.node_process import resident
 

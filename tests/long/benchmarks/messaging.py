@@ -11,11 +11,11 @@ from statistics import median
 
 import msgspec
 
-from tests.benchmarks import nodes
-from tests.benchmarks.bursts import flood
-from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.benchmarks.http import Connection
-from tests.benchmarks.streams import Stream, following, opened, posting
+from tests.long.benchmarks import nodes
+from tests.long.benchmarks.bursts import flood
+from tests.long.benchmarks.case import Case, Figure, Unit, Values
+from tests.long.benchmarks.http import Connection
+from tests.long.benchmarks.streams import Stream, following, opened, posting
 
 ROUNDS = 50
 PAUSE = 0.1

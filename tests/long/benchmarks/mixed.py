@@ -1,6 +1,7 @@
 """Measures replication between three gossipnode nodes and three fake legacy nodes.
 
-All have their default settings. The fakes come from `tests.interop`, and run in this process.
+All have their default settings. The fakes come from `tests.compatibility.interop`, and run in
+this process.
 """
 
 import asyncio
@@ -9,11 +10,11 @@ from collections.abc import Callable
 from contextlib import AsyncExitStack
 from statistics import median
 
-from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.benchmarks.http import Connection, write_once
-from tests.benchmarks.nodes import PATIENCE, TICK, cluster, key_count
-from tests.interop.double.double import Double
-from tests.interop.double.settings import Settings
+from tests.compatibility.interop.double.double import Double
+from tests.compatibility.interop.double.settings import Settings
+from tests.long.benchmarks.case import Case, Figure, Unit, Values
+from tests.long.benchmarks.http import Connection, write_once
+from tests.long.benchmarks.nodes import PATIENCE, TICK, cluster, key_count
 from tests.support.cluster import Cluster
 
 WRITES = 50

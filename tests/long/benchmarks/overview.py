@@ -1,9 +1,9 @@
 """The sections of the users' page, which has the figures that people need to plan a cluster."""
 
-from tests.benchmarks import chart, large, many, three_nodes, throughput
-from tests.benchmarks.case import Unit
-from tests.benchmarks.load import CONNECTIONS
-from tests.benchmarks.tables import Cells, table
+from tests.long.benchmarks import chart, large, many, three_nodes, throughput
+from tests.long.benchmarks.case import Unit
+from tests.long.benchmarks.load import CONNECTIONS
+from tests.long.benchmarks.tables import Cells, table
 
 
 def sections(cells: Cells) -> list[str]:

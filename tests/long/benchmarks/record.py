@@ -4,8 +4,8 @@ from pathlib import Path
 
 import msgspec
 
-from tests.benchmarks.case import Values
-from tests.benchmarks.machine import identify
+from tests.long.benchmarks.case import Values
+from tests.long.benchmarks.machine import identify
 from tests.support.git_revision import revision
 from tests.support.node_process import NodeProcess
 from tests.support.result_files import keep, read

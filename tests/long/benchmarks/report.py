@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
-from tests.benchmarks import chart, many, overview
-from tests.benchmarks.case import Case, Figure, Values
-from tests.benchmarks.tables import Cells, table
+from tests.long.benchmarks import chart, many, overview
+from tests.long.benchmarks.case import Case, Figure, Values
+from tests.long.benchmarks.tables import Cells, table
 
 BEGIN = "<!-- `make bench` writes from here -->\n"
 END = "<!-- to here -->\n"

@@ -2,8 +2,8 @@
 
 from statistics import median
 
-from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.benchmarks.nodes import single, start
+from tests.long.benchmarks.case import Case, Figure, Unit, Values
+from tests.long.benchmarks.nodes import single, start
 
 STARTS = 5
 

@@ -11,7 +11,7 @@ from typing import Any, Self
 
 import msgpack
 
-from tests.benchmarks.nodes import PATIENCE
+from tests.long.benchmarks.nodes import PATIENCE
 from tests.support.node_process import ROOT
 from tests.support.ports import free_ports
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from tests.benchmarks.case import Case, Unit, Values
+from tests.long.benchmarks.case import Case, Unit, Values
 
 
 class Cells:

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.benchmarks.bursts import Heard, flood
+from tests.long.benchmarks.bursts import Heard, flood
 from tests.support.cluster import Cluster
 from tests.support.waiting import eventually
 

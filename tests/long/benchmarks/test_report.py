@@ -7,9 +7,9 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from tests.benchmarks import chart, many, report, serf
-from tests.benchmarks.__main__ import CASES, main, write
-from tests.benchmarks.case import Figure, Unit, Values, with_range
+from tests.long.benchmarks import chart, many, report, serf
+from tests.long.benchmarks.__main__ import CASES, main, write
+from tests.long.benchmarks.case import Figure, Unit, Values, with_range
 from tests.support.git_revision import ROOT
 from tests.support.manual_links import is_current, links
 
@@ -107,10 +107,10 @@ def test_benchmarks_page_in_docs_has_same_headings_as_generated_report(path: str
 
 
 def test_finished_run_rewrites_chart_and_both_pages_with_valid_links(monkeypatch, tmp_path) -> None:
-    monkeypatch.setattr("tests.benchmarks.__main__.KEPT", tmp_path / "results.jsonl")
-    monkeypatch.setattr("tests.benchmarks.__main__.measure", lambda _: RESULTS.items())
-    monkeypatch.setattr("tests.benchmarks.record.measured_revision", lambda: "abc")
-    monkeypatch.setattr("tests.benchmarks.record.identify", lambda: "a machine")
+    monkeypatch.setattr("tests.long.benchmarks.__main__.KEPT", tmp_path / "results.jsonl")
+    monkeypatch.setattr("tests.long.benchmarks.__main__.measure", lambda _: RESULTS.items())
+    monkeypatch.setattr("tests.long.benchmarks.record.measured_revision", lambda: "abc")
+    monkeypatch.setattr("tests.long.benchmarks.record.identify", lambda: "a machine")
     manual = shutil.copytree(ROOT / "docs", tmp_path / "docs")
     for file in ROOT.glob("*.md"):
         shutil.copy(file, tmp_path)

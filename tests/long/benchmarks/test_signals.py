@@ -13,7 +13,7 @@ pytestmark = pytest.mark.full
 
 SCRIPT = """
 import signal, sys
-from tests.benchmarks import __main__ as benchmarks
+from tests.long.benchmarks import __main__ as benchmarks
 
 def measure(names):
     try:

@@ -14,12 +14,12 @@ from statistics import median
 from typing import NamedTuple
 
 from gossipnode.client import Client, Write, in_batches
-from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.benchmarks.documents import document
-from tests.benchmarks.http import Connection, get, post
-from tests.benchmarks.load import CONNECTIONS, SECONDS, requests, write
-from tests.benchmarks.nodes import PATIENCE, cluster, cpu, key_count, settle, start
-from tests.benchmarks.streams import following
+from tests.long.benchmarks.case import Case, Figure, Unit, Values
+from tests.long.benchmarks.documents import document
+from tests.long.benchmarks.http import Connection, get, post
+from tests.long.benchmarks.load import CONNECTIONS, SECONDS, requests, write
+from tests.long.benchmarks.nodes import PATIENCE, cluster, cpu, key_count, settle, start
+from tests.long.benchmarks.streams import following
 from tests.support.cluster import Cluster
 from tests.support.node_process import ROOT, NodeProcess, clean_environment
 from tests.support.waiting import eventually

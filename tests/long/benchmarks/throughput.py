@@ -9,12 +9,12 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.benchmarks.http import Connection, get, write_once
-from tests.benchmarks.load import CONNECTIONS, SECONDS, requests, write
-from tests.benchmarks.nodes import PATIENCE, Process, cpu, settle, single, split
-from tests.benchmarks.streams import following
-from tests.benchmarks.three_nodes import CHANGES, WATCHERS, watchers
+from tests.long.benchmarks.case import Case, Figure, Unit, Values
+from tests.long.benchmarks.http import Connection, get, write_once
+from tests.long.benchmarks.load import CONNECTIONS, SECONDS, requests, write
+from tests.long.benchmarks.nodes import PATIENCE, Process, cpu, settle, single, split
+from tests.long.benchmarks.streams import following
+from tests.long.benchmarks.three_nodes import CHANGES, WATCHERS, watchers
 from tests.support.cluster import Cluster
 from tests.support.node_process import Launch, NodeProcess, resident
 from tests.support.ports import free_port

@@ -9,8 +9,8 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
-from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.cache.site.process import Site
+from tests.gossip.cache.site.process import Site
+from tests.long.benchmarks.case import Case, Figure, Unit, Values
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
 from tests.support.redis_server import valkey

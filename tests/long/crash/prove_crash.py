@@ -1,6 +1,6 @@
 """Kill nodes at random instants, with many seeds.
 
-python -m tests.crash.prove_crash [--seeds 100] [--jobs 2]
+python -m tests.long.crash.prove_crash [--seeds 100] [--jobs 2]
 """
 
 import sys
@@ -8,10 +8,10 @@ import time
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.crash.trial import KILLS, Trial
+from tests.long.crash.trial import KILLS, Trial
 from tests.support import proof
 
-PROVED = ("gossip", "gossipnode", "tests/crash", "tests/support/acknowledged_writes.py")
+PROVED = ("gossip", "gossipnode", "tests/long/crash", "tests/support/acknowledged_writes.py")
 SURVIVED = "survived"
 
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.crash.trial import Trial
+from tests.long.crash.trial import Trial
 from tests.support.marks import mostly_full
 
 

@@ -1,6 +1,6 @@
 """Replace five real nodes with 100,000 keys one by one, under writes.
 
-python -m tests.replacement.prove_replacement [--seeds 3]
+python -m tests.long.replacement.prove_replacement [--seeds 3]
 """
 
 import sys
@@ -8,10 +8,10 @@ import time
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.replacement.trial import Replacement
+from tests.long.replacement.trial import Replacement
 from tests.support import proof
 
-PROVED = ("gossip", "gossipnode", "tests/replacement")
+PROVED = ("gossip", "gossipnode", "tests/long/replacement")
 WHOLE = "whole"
 
 

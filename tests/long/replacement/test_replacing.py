@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from tests.replacement.trial import Replacement
+from tests.long.replacement.trial import Replacement
 
 
 def test_replacing_nodes_with_empty_ones_never_loses_keys_or_reports_them_missing(

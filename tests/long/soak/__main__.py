@@ -1,6 +1,6 @@
 """Run the soak test and print the result.
 
-    python -m tests.soak [--seconds 1200] [--seed N] [--keep DIRECTORY]
+    python -m tests.long.soak [--seconds 1200] [--seed N] [--keep DIRECTORY]
 
 The seed determines the faults and their times, but real processes never run exactly the same way
 twice. After a failure, the command prints the seed and the end of each log, and exits with status
@@ -19,11 +19,11 @@ from pathlib import Path
 
 import msgspec
 
-from tests.benchmarks.machine import describe
-from tests.soak.soak import Soak, interruptible
+from tests.long.benchmarks.machine import describe
+from tests.long.soak.soak import Soak, interruptible
 from tests.support.git_revision import revision
 
-SOAKED = "gossip", "gossipnode", "tests/soak"
+SOAKED = "gossip", "gossipnode", "tests/long/soak"
 
 
 def main(arguments: list[str] | None = None) -> int:

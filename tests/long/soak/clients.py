@@ -12,8 +12,8 @@ from typing import Any
 import msgspec
 
 from gossip.sim.history import HealthChecked, Read, WriteCompleted, WriteInvoked
-from tests.soak.nodes import SoakNode
-from tests.soak.recorder import Recorder
+from tests.long.soak.nodes import SoakNode
+from tests.long.soak.recorder import Recorder
 from tests.support.node_client import Answer, Client
 
 KEYS = tuple(f"soak/{number}" for number in range(300))

@@ -20,14 +20,14 @@ from gossip.sim.history import (
     WriteInvoked,
 )
 from gossip.sim.judge import judge
-from tests.benchmarks.load import percentile
-from tests.soak.clients import LEASES, SoakClient
-from tests.soak.logs import complaints
-from tests.soak.nodes import Condition, SoakNode
-from tests.soak.plan import SPARED, UNSTEADY, disorders, mishaps
-from tests.soak.recorder import Recorder
-from tests.soak.torment import Torment
-from tests.soak.watch import Watch, leaks, slope
+from tests.long.benchmarks.load import percentile
+from tests.long.soak.clients import LEASES, SoakClient
+from tests.long.soak.logs import complaints
+from tests.long.soak.nodes import Condition, SoakNode
+from tests.long.soak.plan import SPARED, UNSTEADY, disorders, mishaps
+from tests.long.soak.recorder import Recorder
+from tests.long.soak.torment import Torment
+from tests.long.soak.watch import Watch, leaks, slope
 from tests.support.cluster import Cluster
 from tests.support.network_fault_proxy import Network
 from tests.support.node_process import Launch

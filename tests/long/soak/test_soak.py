@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.soak.soak import Soak, interruptible
+from tests.long.soak.soak import Soak, interruptible
 
 pytestmark = pytest.mark.full
 

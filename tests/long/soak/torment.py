@@ -10,9 +10,9 @@ from random import Random
 
 from gossip.core.effects import NoticeKind
 from gossip.sim.history import FaultKind, InjectedFault, Logged, ProcessStarted
-from tests.soak.nodes import SoakNode
-from tests.soak.plan import STEPS, Disorder, Mishap, Wrong
-from tests.soak.recorder import Recorder
+from tests.long.soak.nodes import SoakNode
+from tests.long.soak.plan import STEPS, Disorder, Mishap, Wrong
+from tests.long.soak.recorder import Recorder
 from tests.support.network_fault_proxy import Disturbance, Link, Network
 from tests.support.waiting import eventually
 

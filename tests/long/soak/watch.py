@@ -7,7 +7,7 @@ from pathlib import Path
 from statistics import linear_regression
 from typing import NamedTuple
 
-from tests.soak.nodes import Condition, SoakNode
+from tests.long.soak.nodes import Condition, SoakNode
 from tests.support.node_client import Client
 
 ASK_EVERY = 0.1

@@ -26,18 +26,18 @@ from typing import Any, Self, TypeVar
 from websockets.exceptions import InvalidHandshake
 from websockets.uri import WebSocketURI
 
-from tests.interop.double.http import Api, Request
-from tests.interop.double.incoming import Incoming
-from tests.interop.double.javascript import truthy
-from tests.interop.double.listener import Listener, closing
-from tests.interop.double.node import Node
-from tests.interop.double.outgoing import Outgoing
-from tests.interop.double.peers import Peer, oneself
-from tests.interop.double.schedule import Schedule
-from tests.interop.double.settings import Settings
-from tests.interop.double.sockets import WebSocket, upgrade
-from tests.interop.double.urls import dialable
-from tests.interop.double.wire import now_ms
+from tests.compatibility.interop.double.http import Api, Request
+from tests.compatibility.interop.double.incoming import Incoming
+from tests.compatibility.interop.double.javascript import truthy
+from tests.compatibility.interop.double.listener import Listener, closing
+from tests.compatibility.interop.double.node import Node
+from tests.compatibility.interop.double.outgoing import Outgoing
+from tests.compatibility.interop.double.peers import Peer, oneself
+from tests.compatibility.interop.double.schedule import Schedule
+from tests.compatibility.interop.double.settings import Settings
+from tests.compatibility.interop.double.sockets import WebSocket, upgrade
+from tests.compatibility.interop.double.urls import dialable
+from tests.compatibility.interop.double.wire import now_ms
 
 T = TypeVar("T")
 

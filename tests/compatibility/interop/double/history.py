@@ -6,7 +6,7 @@ import math
 from collections.abc import Hashable
 from typing import Any
 
-from tests.interop.double.javascript import map_key, to_number
+from tests.compatibility.interop.double.javascript import map_key, to_number
 
 
 class History:

@@ -7,11 +7,11 @@ from http import HTTPStatus
 from typing import Any
 from urllib.parse import unquote
 
-from tests.interop.double.javascript import UNDEFINED
-from tests.interop.double.jsontext import stringify
-from tests.interop.double.node import Node
-from tests.interop.double.peers import Peer
-from tests.interop.double.wire import now_ms, present
+from tests.compatibility.interop.double.javascript import UNDEFINED
+from tests.compatibility.interop.double.jsontext import stringify
+from tests.compatibility.interop.double.node import Node
+from tests.compatibility.interop.double.peers import Peer
+from tests.compatibility.interop.double.wire import now_ms, present
 
 MAX_BODY = 100 * 1024
 

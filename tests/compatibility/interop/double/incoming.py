@@ -20,14 +20,14 @@ A real legacy (TypeScript) node behaves as follows:
 from collections.abc import Callable
 from typing import Any
 
-from tests.interop.double.connections import Socket
-from tests.interop.double.javascript import UNDEFINED, map_key, truthy
-from tests.interop.double.jsontext import parse
-from tests.interop.double.node import Node, kind_of
-from tests.interop.double.outgoing import Outgoing
-from tests.interop.double.peers import Peer
-from tests.interop.double.urls import dialable
-from tests.interop.double.wire import Message, now_ms
+from tests.compatibility.interop.double.connections import Socket
+from tests.compatibility.interop.double.javascript import UNDEFINED, map_key, truthy
+from tests.compatibility.interop.double.jsontext import parse
+from tests.compatibility.interop.double.node import Node, kind_of
+from tests.compatibility.interop.double.outgoing import Outgoing
+from tests.compatibility.interop.double.peers import Peer
+from tests.compatibility.interop.double.urls import dialable
+from tests.compatibility.interop.double.wire import Message, now_ms
 
 Dial = Callable[[Any, float], None]
 """A callback that connects to an endpoint (possibly malformed) after a delay in seconds."""

@@ -4,7 +4,7 @@ import json
 import math
 from typing import Any, Never
 
-from tests.interop.double.javascript import number
+from tests.compatibility.interop.double.javascript import number
 
 _ARRAY_INDEXES = 2**32 - 1
 _DIGITS_OF_AN_EXACT_INTEGER = 15

@@ -6,8 +6,8 @@ from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from typing import Any
 
-from tests.interop.double.http import MAX_BODY, Request
-from tests.interop.double.sockets import WebSocket, accept
+from tests.compatibility.interop.double.http import MAX_BODY, Request
+from tests.compatibility.interop.double.sockets import WebSocket, accept
 
 Answer = Callable[[Request], bytes | None]
 """A callback that returns the raw response to a request, or None to close without responding."""

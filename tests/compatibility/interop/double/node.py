@@ -5,11 +5,11 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import Any
 
-from tests.interop.double.connections import Connections
-from tests.interop.double.history import History
-from tests.interop.double.peers import Peer, Peers
-from tests.interop.double.settings import Settings
-from tests.interop.double.state import State
+from tests.compatibility.interop.double.connections import Connections
+from tests.compatibility.interop.double.history import History
+from tests.compatibility.interop.double.peers import Peer, Peers
+from tests.compatibility.interop.double.settings import Settings
+from tests.compatibility.interop.double.state import State
 
 KINDS = frozenset({"join", "leave", "gossip", "sync", "heartbeat"})
 

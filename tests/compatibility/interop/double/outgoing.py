@@ -3,13 +3,13 @@
 from collections.abc import Iterable
 from typing import Any, Literal
 
-from tests.interop.double.connections import Socket
-from tests.interop.double.javascript import UNDEFINED, greater, one_less
-from tests.interop.double.jsontext import stringify
-from tests.interop.double.node import Node, kind_of
-from tests.interop.double.peers import Peer
-from tests.interop.double.state import Entry
-from tests.interop.double.wire import Message, envelope, now_ms, passed_on, signature
+from tests.compatibility.interop.double.connections import Socket
+from tests.compatibility.interop.double.javascript import UNDEFINED, greater, one_less
+from tests.compatibility.interop.double.jsontext import stringify
+from tests.compatibility.interop.double.node import Node, kind_of
+from tests.compatibility.interop.double.peers import Peer
+from tests.compatibility.interop.double.state import Entry
+from tests.compatibility.interop.double.wire import Message, envelope, now_ms, passed_on, signature
 
 
 class Outgoing:

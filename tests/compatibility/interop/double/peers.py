@@ -4,8 +4,8 @@ from collections.abc import Hashable, Iterator
 from dataclasses import dataclass, replace
 from typing import Any, Literal, TypeAlias
 
-from tests.interop.double.javascript import UNDEFINED, map_key, truthy
-from tests.interop.double.wire import CAPABILITIES, REGION, VERSION, present
+from tests.compatibility.interop.double.javascript import UNDEFINED, map_key, truthy
+from tests.compatibility.interop.double.wire import CAPABILITIES, REGION, VERSION, present
 
 Status: TypeAlias = Literal["active", "suspected", "inactive"]
 

@@ -3,9 +3,9 @@
 from dataclasses import dataclass
 from typing import Any
 
-from tests.interop.double.javascript import UNDEFINED, greater, truthy
-from tests.interop.double.jsontext import stringify
-from tests.interop.double.wire import now_ms, present
+from tests.compatibility.interop.double.javascript import UNDEFINED, greater, truthy
+from tests.compatibility.interop.double.jsontext import stringify
+from tests.compatibility.interop.double.wire import now_ms, present
 
 
 @dataclass(frozen=True)

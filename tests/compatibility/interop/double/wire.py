@@ -29,7 +29,7 @@ import time
 from typing import Any, TypeAlias
 from uuid import uuid4
 
-from tests.interop.double.javascript import UNDEFINED
+from tests.compatibility.interop.double.javascript import UNDEFINED
 
 Message: TypeAlias = dict[str, Any]
 """One unchecked message: any field may be missing or have any type."""

@@ -12,7 +12,15 @@ class Site(NodeProcess):
 
     def command(self) -> list[str]:
         options = ["--port", str(self.port), "--log-level", "warning"]
-        return [sys.executable, "-m", "uvicorn", *options, "tests.cache.site.asgi:application"]
+        return [
+            sys.executable,
+            "-m",
+            "uvicorn",
+            *options,
+            "tests.gossip.cache.site.asgi:application",
+        ]
 
     def environment(self) -> dict[str, str]:
-        return super().environment() | {"DJANGO_SETTINGS_MODULE": "tests.cache.site.settings"}
+        return super().environment() | {
+            "DJANGO_SETTINGS_MODULE": "tests.gossip.cache.site.settings"
+        }

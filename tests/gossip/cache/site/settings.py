@@ -7,7 +7,7 @@ import os
 
 SECRET_KEY, ALLOWED_HOSTS = "of a test", ["*"]
 BASE_DIR = os.environ["GOSSIP_DATA_DIR"]
-ROOT_URLCONF = "tests.cache.site.urls"
+ROOT_URLCONF = "tests.gossip.cache.site.urls"
 INSTALLED_APPS = ["gossip"]
 CACHES = {
     "default": {"BACKEND": "django.core.cache.backends.locmem.LocMemCache"},

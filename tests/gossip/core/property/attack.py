@@ -31,7 +31,7 @@ from gossip.core.replica.state import StateMap
 from gossip.core.wire.addresses import api_url, gossip_url
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
-from tests.property.mutating import KEYS, PEERS, Mutator
+from tests.gossip.core.property.mutating import KEYS, PEERS, Mutator
 from tests.support.core_harness import BOOTSTRAP, Subject
 from tests.support.frames import join, legacy_join
 

@@ -9,7 +9,7 @@ import msgspec
 
 from gossip.core.effects import Effect, Send
 from gossip.core.members.admission_rules import Admission
-from tests.property.mutating import Mutator
+from tests.gossip.core.property.mutating import Mutator
 from tests.support.core_handshake import (
     ACCEPTOR,
     DIALER,

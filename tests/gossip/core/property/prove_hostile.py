@@ -1,6 +1,6 @@
 """Runs the frame and handshake fuzzers against the core, with many seeds.
 
-    python -m tests.property.prove_hostile [--seeds 40] [--jobs 2]
+    python -m tests.gossip.core.property.prove_hostile [--seeds 40] [--jobs 2]
 
 To reproduce a failure, call `prove(SEED, "")` with the seed that failed.
 """
@@ -9,14 +9,18 @@ import sys
 import time
 import traceback
 
-from tests.property.attack import Attack
-from tests.property.handshakes import attack_first_joins, attack_handshakes
+from tests.gossip.core.property.attack import Attack
+from tests.gossip.core.property.handshakes import attack_first_joins, attack_handshakes
 from tests.support import proof
 
 PROVED = (
-    *("gossip/core", "tests/property/attack.py", "tests/property/mutating.py"),
+    *(
+        "gossip/core",
+        "tests/gossip/core/property/attack.py",
+        "tests/gossip/core/property/mutating.py",
+    ),
     *("tests/support/core_harness.py", "tests/support/frames.py"),
-    *("tests/property/handshakes.py", "tests/support/core_handshake.py"),
+    *("tests/gossip/core/property/handshakes.py", "tests/support/core_handshake.py"),
 )
 STEPS = 50_000
 """The number of steps per seed, which takes about ten seconds. Nine in ten steps send a frame."""

@@ -4,8 +4,8 @@ from gossip.core.replica.digests import PARTS, Root
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.fields import pack
 from gossip.core.wire.messages import Cells
-from tests.property.attack import Attack
-from tests.property.handshakes import attack_first_joins, attack_handshakes
+from tests.gossip.core.property.attack import Attack
+from tests.gossip.core.property.handshakes import attack_first_joins, attack_handshakes
 from tests.support.core_harness import kinds
 from tests.support.frames import exchange, root
 

@@ -8,7 +8,7 @@ from gossip.core.limits import Limits
 from gossip.core.replica.broadcast import BroadcastQueue
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
-from tests.property.strategies import entries
+from tests.gossip.core.property.strategies import entries
 
 links = st.integers(1, 3).map(LinkId)
 

@@ -33,7 +33,7 @@ from gossip.core.wire.messages import (
     Round,
     SketchRequest,
 )
-from tests.property.strategies import received, texts, value_texts
+from tests.gossip.core.property.strategies import received, texts, value_texts
 from tests.support.core_harness import config
 
 LIMITS = Limits(depth=64)

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from gossip.core.events import LinkBlocked, LinkId, LinkWritable
 from gossip.core.limits import Limits
-from tests.property.strategies import received
+from tests.gossip.core.property.strategies import received
 from tests.support.core_harness import Subject
 from tests.support.frames import join
 

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 from gossip.core.replica.digests import MODULUS, Root
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
-from tests.property.strategies import entries
+from tests.gossip.core.property.strategies import entries
 from tests.support.frames import state_of
 
 

@@ -21,7 +21,7 @@ from gossip.core.effects import Effect
 from gossip.core.events import CommitFailed, Committed, LinkBlocked, LinkId, LinkWritable, RequestId
 from gossip.core.replica.digests import MODULUS, Root
 from gossip.core.replica.entries import MAX_VERSION, MOST_AHEAD, Entry
-from tests.property.strategies import received, small_values
+from tests.gossip.core.property.strategies import received, small_values
 from tests.support.core_harness import Subject, closed, commits, replies, stored
 from tests.support.frames import WALL, Frame, heartbeat, join, legacy_join, message, sync
 

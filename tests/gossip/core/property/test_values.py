@@ -9,7 +9,7 @@ from hypothesis import given
 from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
 from gossip.core.replica.canonical_json import canonical, depth_exceeds, normalise
-from tests.property.strategies import value_texts, values
+from tests.gossip.core.property.strategies import value_texts, values
 
 LIMITS = Limits(value=10**6, depth=64)
 

@@ -2,7 +2,6 @@
 
 import json
 from hashlib import sha256
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -13,12 +12,13 @@ from gossip.core.replica.canonical_json import canonical, depth_exceeds, normali
 from gossip.core.replica.entries import Entry
 from gossip.stores.integrity import entry_from_row
 from gossip.stores.rows import entry_to_row
+from tests.support.child_process import ROOT
 
 LIMITS = Limits()
 VECTORS: list[dict[str, str]] = json.loads(
-    (Path(__file__).parents[2] / "vectors" / "values.json").read_text()
+    (ROOT / "tests/compatibility/vectors/values.json").read_text()
 )["values"]
-"""Test vectors that a JavaScript engine generated. See `tests/vectors/make.mjs`."""
+"""Test vectors that a JavaScript engine generated. See `tests/compatibility/vectors/make.mjs`."""
 
 
 def reason(text: bytes) -> str:

@@ -18,7 +18,7 @@ from gossip.core.events import (
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW
-from tests.core.replica.confirmed_writes import (
+from tests.gossip.core.replica.confirmed_writes import (
     CURRENT,
     answer,
     ask,

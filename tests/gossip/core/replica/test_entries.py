@@ -3,16 +3,16 @@
 import json
 import pickle
 from itertools import pairwise
-from pathlib import Path
 from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
 from gossip.core.replica.entries import MAX_VERSION, Entry
+from tests.support.child_process import ROOT
 
 VECTORS: list[dict[str, Any]] = json.loads(
-    (Path(__file__).parents[2] / "vectors" / "values.json").read_text()
+    (ROOT / "tests/compatibility/vectors/values.json").read_text()
 )["entries"]
 
 

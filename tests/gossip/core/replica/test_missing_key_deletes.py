@@ -7,9 +7,9 @@ from gossip.core.events import KeyWrite, Started
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW
-from tests.core.replica.batch_writes import shown, written
-from tests.core.replica.confirmed_writes import answer, ask, cluster, kept_keys, write
-from tests.core.replica.owned_keys import KEY
+from tests.gossip.core.replica.batch_writes import shown, written
+from tests.gossip.core.replica.confirmed_writes import answer, ask, cluster, kept_keys, write
+from tests.gossip.core.replica.owned_keys import KEY
 from tests.support.core_handshake import Meeting, rules
 from tests.support.core_harness import Subject, commits, mesh, pushed, replies
 from tests.support.frames import WALL, entry, sync

@@ -8,7 +8,7 @@ from gossip.core.events import FrameReceived, LinkId
 from gossip.core.members.admission_rules import Admission
 from gossip.core.replica.entries import SIGNATURE, Entry
 from gossip.core.wire.fields import to_json
-from tests.core.replica.owned_keys import KEY, write
+from tests.gossip.core.replica.owned_keys import KEY, write
 from tests.support.core_handshake import DIALER, LINK, Meeting, rules
 from tests.support.core_harness import Subject, mesh, stored
 from tests.support.frames import WALL, sync

@@ -1,6 +1,6 @@
 import pytest
 
-from tests.stores.databases import database_at
+from tests.gossip.stores.databases import database_at
 
 
 @pytest.fixture(autouse=True)

@@ -12,7 +12,7 @@ from gossip.core.errors import ConfigurationError
 from gossip.host.redis.client import RedisUnavailable
 from gossip.host.redis.grace import Grace
 from gossip.host.redis.lease import Lease, is_free, worker_address
-from tests.client.virtual import Clock
+from tests.gossipnode.client.virtual import Clock
 from tests.support.redis_server import Valkey
 
 EPOCH, LEASE, PLACE = "{p}:epoch", "{p}:lease", "{p}:place"

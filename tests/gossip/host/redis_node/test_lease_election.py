@@ -27,7 +27,7 @@ from gossip.rpc.server import Address
 from gossip.runtime.engine import Engine
 from gossip.runtime.interfaces import TakenOver
 from gossip.stores.loading import begin_epoch
-from tests.stores.databases import execute
+from tests.gossip.stores.databases import execute
 from tests.support.redis_server import Valkey
 from tests.support.runtime_fakes import memory_components
 from tests.support.waiting import DEADLINE, until

@@ -5,7 +5,10 @@ from pathlib import Path
 
 BASE_DIR = Path.cwd()
 SECRET_KEY, ALLOWED_HOSTS, STATIC_URL = "of a test", ["*"], "/static/"
-ROOT_URLCONF, ASGI_APPLICATION = "tests.host.site.urls", "tests.host.site.asgi.application"
+ROOT_URLCONF, ASGI_APPLICATION = (
+    "tests.gossip.host.site.urls",
+    "tests.gossip.host.site.asgi.application",
+)
 INSTALLED_APPS = ["daphne", *(["gossip"] if os.environ.get("WITH_NODE") else [])]
 DATA_UPLOAD_MAX_MEMORY_SIZE = None
 EMAIL_BACKEND = "django.core.mail.backends.locmem.EmailBackend"

@@ -49,7 +49,7 @@ def write_last():
 
 
 class Shop(AppConfig):
-    name = "tests.host.wsgi_site"
+    name = "tests.gossip.host.wsgi_site"
 
     def ready(self):
         # Use a long timeout by default, so that signal startup doesn't time out on a busy machine.

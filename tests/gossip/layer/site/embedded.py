@@ -4,7 +4,7 @@ from channels.routing import ProtocolTypeRouter
 from django.core.asgi import get_asgi_application
 
 import gossip
-from tests.layer.site.consumers import Changes
+from tests.gossip.layer.site.consumers import Changes
 
 application = gossip.embed(
     ProtocolTypeRouter({"http": get_asgi_application(), "websocket": Changes.as_asgi()})

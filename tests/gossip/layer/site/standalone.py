@@ -2,7 +2,7 @@
 
 from gossip.utils.asgi import Receive, Scope, Send
 from gossipnode.asgi import application as node
-from tests.layer.site.consumers import Changes
+from tests.gossip.layer.site.consumers import Changes
 
 
 async def application(scope: Scope, receive: Receive, send: Send) -> None:

@@ -8,10 +8,10 @@ from time import monotonic
 from typing import Any, Final, TypeAlias, TypeVar
 
 from asgiref.sync import ThreadSensitiveContext, sync_to_async
-from django.db import connections
 
 from gossip.core.errors import GossipError
 from gossip.runtime.tasks import Tasks
+from gossip.utils.broken_connections import close_broken_connections
 from gossip.utils.log import get_logger
 
 Job: TypeAlias = Callable[[], Coroutine[Any, Any, None]]
@@ -114,16 +114,6 @@ def _is_cancelled() -> bool:
     """Return True if the current task was cancelled, rather than a task that it was awaiting."""
     task = asyncio.current_task()
     return task is not None and task.cancelling() > 0
-
-
-def close_broken_connections() -> None:
-    """Close the jobs' broken database connections, as Django does after a request.
-
-    `close_old_connections` would also close healthy ones, which other jobs may be reading from.
-    """
-    for connection in connections.all(initialized_only=True):
-        if connection.connection is not None and not connection.is_usable():
-            connection.close()
 
 
 async def keep_running(job: Job) -> None:

@@ -26,11 +26,12 @@ from asgiref.sync import sync_to_async
 from django.dispatch import Signal
 
 from gossip import services
-from gossip.background import close_broken_connections, run_in_background
+from gossip.background import run_in_background
 from gossip.core.errors import GossipError
 from gossip.services import Change, ChangeKind, Gap, Message
 from gossip.services.messages import skip_expired
 from gossip.services.reads import Listing, aslices_of, tombstone_if_expired
+from gossip.utils.broken_connections import close_broken_connections
 
 entry_changed: Final = Signal()
 """Sent when a key is set or deleted on any node, or expires.

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.manual import MAKEFILES, PAGES, ROOT, name_of
-from tests.support.manual_links import FORMER, is_current, links
+from tests.support.manual_links import is_current, links
 
 INDEX = ROOT / "docs" / "README.md"
 CONTRIBUTORS_INDEX = ROOT / "docs" / "internals" / "README.md"
@@ -40,4 +40,4 @@ def test_docs_paths_mentioned_in_project_files_exist() -> None:
 def test_every_page_is_linked_from_users_or_contributors_index() -> None:
     pages = {page for page in PAGES if page.is_relative_to(INDEX.parent)}
     listed = {target for index in (INDEX, CONTRIBUTORS_INDEX) for target, _ in links(index)}
-    assert pages - listed == FORMER
+    assert pages - listed == set()

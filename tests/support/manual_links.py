@@ -3,14 +3,6 @@
 import re
 from pathlib import Path
 
-from tests.support.manual import ROOT
-
-FORMER = {ROOT / "docs" / f"{name}.md" for name in ("admission", "configuration", "deployment")}
-"""Old pages that only link to their replacements.
-
-They are kept because earlier releases refer to them in logs, errors, help texts and alerts.
-"""
-
 
 def prose(page: Path) -> str:
     """Return a page's text without code blocks, whose `#` comments would look like headings."""
@@ -30,4 +22,4 @@ def links(page: Path) -> list[tuple[Path, str]]:
 
 
 def is_current(target: Path, anchor: str) -> bool:
-    return target.exists() and target not in FORMER and (not anchor or anchor in anchors(target))
+    return target.exists() and (not anchor or anchor in anchors(target))

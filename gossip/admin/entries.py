@@ -74,7 +74,8 @@ class EntryAdmin(GossipAdmin):
     table scan.
 
     A subclass can override `get_queryset()` and `has_delete_permission()` to restrict users to some
-    of the entries. The action that deletes selected entries obeys both methods.
+    of the entries. The action that deletes selected entries obeys both methods. The add form obeys
+    neither, so restrict it with `clean_key()`, as docs/operating/admin.md shows.
     """
 
     class Media:

@@ -8,6 +8,7 @@ from tests.long.benchmarks.case import Unit, Values
 
 PATH = "images/replication-time.svg"
 """The path of the chart in the manual's directory."""
+ALTERNATIVE_TEXT = "Line chart of the table's first row, the time to replicate a write."
 
 Series = Mapping[str, Mapping[int, float]]
 """For each system, the seconds that a write takes by the number of nodes."""
@@ -26,18 +27,6 @@ def series(results: Mapping[str, Values]) -> Series:
         system: {nodes: values[name] for nodes, values in sizes.items() if name in values}
         for system, name in (("gossipnode", "write"), ("Serf", f"{many.SERF}write"))
     }
-
-
-def alternative_text(lines: Series) -> str:
-    """Describe the chart for readers who can't see it."""
-    sentences = [f"Line chart of the {_TITLE.lower()}, by cluster size."]
-    for system, points in lines.items():
-        first, last = (
-            f"{Unit.MILLISECONDS.write(points[nodes])} with {nodes} nodes"
-            for nodes in (min(points), max(points))
-        )
-        sentences.append(f"{system} takes {first} and {last}.")
-    return " ".join(sentences)
 
 
 def draw(lines: Series) -> str:
@@ -59,7 +48,7 @@ def draw(lines: Series) -> str:
             f'<svg xmlns="http://www.w3.org/2000/svg" width="{_WIDTH}" height="{_HEIGHT}"'
             f' viewBox="0 0 {_WIDTH} {_HEIGHT}" font-family="sans-serif" font-size="13" role="img">'
         ),
-        f"<title>{alternative_text(lines)}</title>",
+        f"<title>{ALTERNATIVE_TEXT}</title>",
         f'<rect width="{_WIDTH}" height="{_HEIGHT}" fill="white"/>',
         f'<text x="{_LEFT}" y="26" font-size="16" font-weight="bold">{_TITLE}</text>',
         _text((_LEFT + _RIGHT) / 2, _BOTTOM + 42, "Nodes, all on one machine"),

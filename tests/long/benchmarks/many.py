@@ -318,9 +318,7 @@ async def crash(ours: Gossipnode, count: int) -> Cost:
 TITLE = "Clusters of 5 to 150 nodes"
 METHOD = (
     "After starting a cluster, the benchmark connects a watcher to every node and waits for a"
-    " minute. A write or a failure is timed until the last watcher receives the event. The 150-node"
-    " cluster differs from the others in two ways. Its nodes have a cluster key, and they are"
-    " forked from a process that has already imported the code, which makes them start faster.\n\nA"
+    " minute. A write or a failure is timed until the last watcher receives the event.\n\nA"
     " Serf cluster runs next to the clusters of 5 and 20 nodes, and the systems take turns. One"
     " program drives and observes both, using HTTP for gossipnode and the RPC protocol for Serf."
     " Serf can delay events in order to coalesce them, and the benchmark avoids that delay: it"

@@ -1,7 +1,6 @@
 """The sections of the users' page, which has the figures that people need to plan a cluster."""
 
 from tests.long.benchmarks import chart, large, many, three_nodes, throughput
-from tests.long.benchmarks.case import Unit
 from tests.long.benchmarks.load import CONNECTIONS
 from tests.long.benchmarks.tables import Cells, table
 
@@ -52,7 +51,7 @@ def _servers(cells: Cells) -> list[str]:
         (
             "This table compares three ways to run a single node. Reads and writes are HTTP"
             f" requests on {CONNECTIONS} connections. CPU time and memory are the totals of all the"
-            " node's processes, including Redis.\n"
+            " node's processes, including Redis, while the node has no peers.\n"
         ),
         table(("Measurement", *throughput.SERVERS.values()), rows),
         (
@@ -64,20 +63,19 @@ def _servers(cells: Cells) -> list[str]:
 
 
 def _sizes(cells: Cells) -> list[str]:
-    rows = [
-        [many.FIGURES[name].what, *(cells.text(case, name) for case in many.CASES)]
-        for name in (
-            "write",
-            "message",
-            "row",
-            "killed",
-            "frozen",
-            "dead",
-            "start",
-            "idle",
-            "memory",
-        )
-    ]
+    # Serf has a single event for a write and a message, and a single report of a failure.
+    same = {"message": "same as a write", "dead": "same as detecting it"}
+    names = "write", "message", "row", "killed", "frozen", "dead", "start", "idle", "memory"
+    header = ["Measurement"]
+    rows = {name: [many.FIGURES[name].what] for name in names}
+    for case in many.CASES:
+        header.append(many.CASES[case].title)
+        for name, row in rows.items():
+            row.append(cells.text(case, name))
+        if case in many.COMPARED:
+            header.append(f"Serf, {many.CASES[case].title}")
+            for name, row in rows.items():
+                row.append(same.get(name) or cells.text(case, many.SERF + name))
     return [
         f"## {many.TITLE}\n",
         (
@@ -86,41 +84,32 @@ def _sizes(cells: Cells) -> list[str]:
             " other. In a [larger cluster](operating/large-clusters.md), each node connects to a"
             " dozen or more of the others.\n"
         ),
-        f"![{chart.alternative_text(chart.series(cells.results))}]({chart.PATH})\n",
+        f"![{chart.ALTERNATIVE_TEXT}]({chart.PATH})\n",
         (
             "A write is timed until it has reached every node, and a failure until every other node"
             " suspects the failed one. These times are medians, and parentheses show the range. A"
             " crashed node's connections close, whereas a frozen node's connections stay open.\n"
         ),
-        table(("Measurement", *(case.title for case in many.CASES.values())), rows),
+        table(header, rows.values()),
+        (
+            "The 150-node cluster differs from the others in two ways. Its nodes have a cluster"
+            " key, and they are forked from a process that has already imported the code, which"
+            " makes them start faster.\n"
+        ),
     ]
 
 
-def _serf(cells: Cells) -> list[str]:
-    # Serf has a single event for a write and a message, and a single report of a failure.
-    same = {"message": "same as a write", "dead": "same as detecting it"}
-    header = ["Measurement"]
-    rows = {
-        name: [many.FIGURES[name].what]
-        for name in ("write", "message", "killed", "frozen", "dead", "idle", "memory")
-    }
-    for case in many.COMPARED:
-        header.append(f"Serf, {many.CASES[case].title}")
-        for name, row in rows.items():
-            # Serf needs seconds to detect a crash, and gossipnode milliseconds.
-            unit = Unit.SECONDS if name == "killed" else None
-            row.append(same.get(name) or cells.text(case, many.SERF + name, unit))
+def _serf(_cells: Cells) -> list[str]:
     return [
         "## Comparison with Serf\n",
         (
             "[Serf](https://github.com/hashicorp/serf) is another program that uses gossip to track"
-            " the members of a cluster and to broadcast events. Compare each row with the same row"
-            " in the previous section, because Serf is given the same work. Both use their"
-            " default settings. Serf stores nothing on disk, whereas gossipnode saves every write."
+            " the members of a cluster and to broadcast events. In the table above, both are given"
+            " the same work, and use their default settings."
+            " Serf stores nothing on disk, whereas gossipnode saves every write."
             " Serf has no key-value store, so it sends a user event wherever gossipnode sends a"
             " [message](clients/messages.md) or a write.\n"
         ),
-        table(header, rows.values()),
         (
             "The defaults make different trade-offs. Serf sends events to a few nodes every 200 ms"
             " over UDP, whereas gossipnode sends them immediately over connections that it keeps"

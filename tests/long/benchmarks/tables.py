@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from tests.long.benchmarks.case import Case, Unit, Values
+from tests.long.benchmarks.case import Case, Values
 
 
 class Cells:
@@ -14,13 +14,13 @@ class Cells:
         self.shown: set[tuple[str, str]] = set()
         """The names of the case and the figure for each cell so far."""
 
-    def text(self, case: str, name: str, unit: Unit | None = None) -> str:
-        """Format a figure of a case, in the figure's own unit unless another one is given."""
+    def text(self, case: str, name: str) -> str:
+        """Format a figure of a case."""
         self.shown.add((case, name))
         figure = self.cases[case].figures.get(name)
         if figure is None or name not in self.results[case]:
             return "not measured"
-        return figure._replace(unit=unit or figure.unit).write(name, self.results[case])
+        return figure.write(name, self.results[case])
 
 
 def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

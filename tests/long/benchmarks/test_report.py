@@ -33,9 +33,9 @@ def rows(text: str, heading: str) -> dict[str, list[str]]:
 def test_size_table_has_column_per_size() -> None:
     results = RESULTS | {"nodes_20": {}, "nodes_150": {"write": 0.456}}
     cells = rows(page(results), many.TITLE)
-    assert cells["Measurement"] == ["5 nodes", "20 nodes", "50 nodes", "100 nodes", "150 nodes"]
+    writes = dict(zip(cells["Measurement"], cells["Replicating a write"], strict=True))
     expected = ["1,000 ms", "not measured", "1,000 ms", "1,000 ms", "460 ms"]
-    assert cells["Replicating a write"] == expected
+    assert [writes[f"{size} nodes"] for size in (5, 20, 50, 100, 150)] == expected
 
 
 def test_size_table_shows_median_and_range_of_bursts() -> None:
@@ -59,18 +59,16 @@ def test_methods_appear_only_on_contributors_page() -> None:
         assert method not in users
 
 
-def test_serf_comparison_uses_results_of_cluster_sizes() -> None:
+def test_size_table_shows_serf_beside_gossipnode() -> None:
     results = RESULTS | {
         "nodes_5": RESULTS["nodes_5"] | {"frozen": 1, "serf_frozen": 2, "dead": 61},
         "nodes_20": RESULTS["nodes_20"] | {"frozen": 3, "serf_frozen": 4, "dead": 63},
     }
-    cells = rows(page(results), "Comparison with Serf")
-    assert cells["Measurement"] == ["Serf, 5 nodes", "Serf, 20 nodes"]
-    assert cells["Detecting a frozen node"] == ["2 s", "4 s"]
-    assert cells["Declaring a frozen node dead"] == ["same as detecting it"] * 2
-    ours = rows(page(results), many.TITLE)
-    assert ours["Detecting a frozen node"][:2] == ["1 s", "3 s"]
-    assert ours["Declaring a frozen node dead"][:2] == ["61 s", "63 s"]
+    cells = {what: row[:4] for what, row in rows(page(results), many.TITLE).items()}
+    assert cells["Measurement"] == ["5 nodes", "Serf, 5 nodes", "20 nodes", "Serf, 20 nodes"]
+    assert cells["Detecting a frozen node"] == ["1 s", "2 s", "3 s", "4 s"]
+    same = "same as detecting it"
+    assert cells["Declaring a frozen node dead"] == ["61 s", same, "63 s", same]
 
 
 @pytest.mark.parametrize("longest", [0.011, 0.52, 0.6, 7.3])

@@ -16,7 +16,7 @@ import pytest
 
 from tests.support.child_process import run_python
 from tests.support.cluster import Cluster, with_key
-from tests.support.manual import Command, code_blocks, commands, python_files, text_of
+from tests.support.manual import ROOT, Command, code_blocks, commands, text_of
 from tests.support.manual_shell import ManualShell
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port, free_ports
@@ -35,8 +35,7 @@ TOKEN = "a-token-that-can-read-all-keys"
 @pytest.fixture
 def shell(tmp_path: Path) -> Iterator[ManualShell]:
     """A shell that has the `gossipnode` command and the page's script."""
-    (script,) = python_files(PAGE, "compare.py")
-    (tmp_path / "compare.py").write_text(script)
+    (tmp_path / "docs").symlink_to(ROOT / "docs")
     with ManualShell(tmp_path) as shell:
         shell.install("gossipnode", [sys.executable, "-m", "gossipnode"])
         shell.replacements = {".venv/bin/python": shlex.quote(sys.executable)}

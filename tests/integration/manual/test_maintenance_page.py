@@ -14,9 +14,9 @@ from threading import Event
 
 import pytest
 
-from tests.support.child_process import run_python
+from tests.support.child_process import ROOT, run_python
 from tests.support.cluster import Cluster, with_key
-from tests.support.manual import ROOT, Command, code_blocks, commands, text_of
+from tests.support.manual import Command, code_blocks, commands, text_of
 from tests.support.manual_shell import ManualShell
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port, free_ports

@@ -20,6 +20,7 @@ OF_THE_COMMAND = {
 @pytest.mark.parametrize("page", PAGES, ids=name_of)
 def test_manual_mentions_only_existing_environment_variables(page: Path) -> None:
     named = set(re.findall(r"\b(?:GOSSIP|P2P|NODE)_[A-Z0-9_]+\b", page.read_text()))
+    named.discard("NODE_EXTRA_CA_CERTS")  # Node.js reads this variable, on legacy nodes.
     assert named - {variable.name for variable in VARIABLES} - OF_THE_COMMAND == set()
 
 

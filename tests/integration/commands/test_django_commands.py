@@ -8,7 +8,6 @@ import os
 import re
 import sys
 from contextlib import ExitStack, closing
-from itertools import chain
 from pathlib import Path
 
 import pytest
@@ -16,12 +15,11 @@ import pytest
 from gossip.conf.variables import VARIABLES
 from tests.support.admin_browser import NAME, PASSWORD, Browser
 from tests.support.child_process import ROOT, BackgroundProcess, checkout_environment, run_python
-from tests.support.manual import console_blocks, text_of
+from tests.support.manual import text_of
 from tests.support.network_namespace import in_own_network, skip_without_own_network
 from tests.support.node_client import Client
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.system import program
 from tests.support.waiting import eventually
 
 DAPHNE = "daphne gossipnode.asgi:application"
@@ -282,19 +280,6 @@ def test_runserver_rejects_invalid_address_with_one_line_error(clone, line, reas
     [error] = clone.run(line, status=1).splitlines()
     assert reason in error
     assert not clone.nodes()
-
-
-@on_default_ports
-def test_readme_commands_start_two_nodes_that_replicate_key(clone):
-    program("curl")
-    for command in chain(*console_blocks("README.md", "Quick start")):
-        if command.starts_a_node:
-            clone.start(command.text.replace("make run", RUNGOSSIP))
-        elif command.text != "make test":
-            eventually(lambda it=command: it.shows(clone.run(f"{it.text} --silent")))
-    assert_reaches(Client(3002), 3001)
-    for path in re.findall(r"`GET (\S+)`", text_of("README.md")):
-        assert Client(3002).get(path.replace(":key", "banner")).status == 200
 
 
 def test_readme_lists_actual_default_settings():

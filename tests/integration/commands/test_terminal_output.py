@@ -3,6 +3,7 @@
 import re
 import signal
 from contextlib import ExitStack
+from itertools import chain
 from subprocess import PIPE
 from threading import Timer
 
@@ -10,7 +11,7 @@ import pytest
 
 from gossip import __version__
 from tests.support.child_process import running_process
-from tests.support.manual import Command, commands
+from tests.support.manual import Command, console_blocks
 from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port, free_ports
 from tests.support.terminal import OnTerminal
@@ -26,7 +27,8 @@ def without_times_and_version(text):
 
 def test_readme_shows_what_make_run_prints(tmp_path):
     ports = dict(zip(("3001", "3002"), map(str, free_ports(2)), strict=True))
-    starts = [command for command in commands("README.md") if command.starts_a_node]
+    quick_start = chain(*console_blocks("README.md", "Quick start"))
+    starts = [command for command in quick_start if command.starts_a_node]
     assert len(starts) == 2
     with ExitStack() as stack:
         for start in starts:

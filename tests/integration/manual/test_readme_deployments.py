@@ -1,17 +1,17 @@
-"""Runs the README's commands for a node with Redis, and for a cluster of two machines."""
+"""Follows the README from top to bottom in one checkout, as a new user does."""
 
 import os
 import re
+import shutil
+import signal
 import sys
 from contextlib import ExitStack, closing
-from pathlib import Path
 
 import pytest
 
 from tests.support.admin_browser import NAME, PASSWORD, Browser
 from tests.support.child_process import ROOT, run_command
-from tests.support.long_timeouts import LONG_TIMEOUTS
-from tests.support.manual import Command, console_blocks
+from tests.support.manual import Command, console_blocks, text_of
 from tests.support.manual_shell import ManualShell
 from tests.support.network_namespace import (
     Machine,
@@ -19,107 +19,169 @@ from tests.support.network_namespace import (
     in_own_network,
     skip_without_own_network,
 )
+from tests.support.node_client import Client
 from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
 from tests.support.redis_server import valkey
 from tests.support.system import program
+from tests.support.terminal import OnTerminal
 from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full
 
 CHECKOUT = "manage.py", "gossip", "gossipnode", "tests", "pyproject.toml", "*.txt"
+SERVER = re.compile(r"make run|rungossip|daphne")
+# A busy machine can delay a node's first download enough for the node to report it.
+CATCHING_UP = re.compile(r"\[health: (catching-up|starting)\]")
 
 
 class Terminal(ManualShell):
-    """A shell in a new checkout, which is also its home directory."""
+    """A shell that runs servers in the foreground, so it can run only one at a time."""
 
-    def __init__(self, directory, **variables):
+    def __init__(self, computer):
+        directory = computer.home / f"terminal{len(computer.terminals)}"
         directory.mkdir()
-        for pattern in CHECKOUT:
-            for path in ROOT.glob(pattern):
-                (directory / path.name).symlink_to(path)
-        super().__init__(directory, **variables)
-        self.log = directory / "servers.log"
-        self.log.touch()
-        # pytest shows this if the test has failed.
-        self.callback(lambda: sys.stdout.write(self.log.read_text()))
-
-    def type(self, block):
-        """Run the commands. Servers run in the background, and requests are repeated."""
-        for command in block:
-            if re.search("daphne|rungossip", command.text):
-                self.execute(f"{command.text.removesuffix('&')} >> servers.log 2>&1 &")
-            else:
-                within = DEADLINE if command.text.startswith("curl") else 0
-                self.run(command._replace(shown=command.shown or "…"), within=within)
-
-
-def test_readme_deploys_daphne_worker_and_redis_in_new_virtual_environment(tmp_path):
-    deploy, test = console_blocks("README.md", "Run it with Daphne, a worker and Redis")
-    port, peer_port = free_ports(2)
-    variables = {"PORT": str(port), "DJANGO_SUPERUSER_PASSWORD": PASSWORD}
-    with valkey() as redis, Terminal(tmp_path / "checkout", **variables) as terminal:
-        terminal.ports = {"3001": port, "6379": redis.port}
-        terminal.replacements = {
+        variables = {"HOME": str(computer.home), "DJANGO_SUPERUSER_PASSWORD": PASSWORD}
+        super().__init__(directory, cwd=computer.checkout, **variables)
+        self.checkout = computer.checkout
+        self.server = None
+        self.servers = []
+        self.replacements = {
             "createsuperuser": f"createsuperuser --noinput --username {NAME} --email a@example.org",
             # The whole quick suite has its own run.
             "pytest": "pytest tests/gossip/core/test_rounds.py",
         }
-        terminal.install("python3", [sys.executable])
-        # This is the node of the quick start, which the reader stops first.
-        with NodeProcess(port, terminal.directory / "data" / str(port)) as node:
-            node.client.set("banner", "Back soon")
-            assert node.stop() == 0
+        self.install("python3", [sys.executable])
 
-        terminal.type(deploy)
-        eventually(lambda: "event=running_as_worker" in terminal.log.read_text())
-        eventually(lambda: redis.call("EXISTS", "{gossip}:place"))
-        settings = LONG_TIMEOUTS | {"GOSSIP_BOOTSTRAP_PEERS": node.url}
-        with (
-            NodeProcess(peer_port, tmp_path / "peer", settings=settings) as peer,
-            closing(Browser(node)) as browser,
-        ):
-            eventually(lambda: peer.client.data() == {"banner": "Back soon"})
-            links = re.findall(r'href="([^"]*)">(\w+)<', browser.log_in().text)
-            pages = {title: path for path, title in links}
-            assert "banner" in browser.get(pages["Entries"])
-            assert f"localhost:{peer_port}" in browser.get(pages["Members"])
+    def type(self, block):
+        """Run the commands. Wait until a server has started, and repeat a request that fails."""
+        for command in block:
+            assert self.server is None, f"a server is running, so can't type {command.text}"
+            if SERVER.search(command.text):
+                self.serve(command.text)
+            else:
+                within = DEADLINE if command.text.startswith("curl") else 0
+                self.run(command._replace(shown=command.shown or "…"), within=within)
 
-        terminal.execute("unset PORT GOSSIP_REDIS_URL")
-        terminal.type(test)
+    def serve(self, text):
+        exported = self.execute("env -0").stdout.split("\0")[:-1]
+        environment = dict(each.split("=", 1) for each in exported)
+        command = ["bash", "-c", f"exec env {self.localize(text)}"]
+        self.server = self.enter_context(OnTerminal(command, cwd=self.checkout, env=environment))
+        self.servers.append(self.server)
+        self.server.wait_for("Status page:" if "daphne" in text else "Ready.")
+
+    def press_ctrl_c(self):
+        os.killpg(self.server.child.pid, signal.SIGINT)
+        self.server.wait()
+        self.server = None
 
 
-def test_readme_connects_two_machines_and_rejects_remote_clients(tmp_path):
+class Computer(ExitStack):
+    """A machine with a home directory, which contains the checkout."""
+
+    def __init__(self, address, directory):
+        super().__init__()
+        self.home = directory / address
+        self.checkout = self.home / "checkout"
+        self.terminals = []
+        self.run = self.enter_context(Machine(address)).run
+
+    def open_terminal(self):
+        self.terminals.append(self.enter_context(Terminal(self)))
+        return self.terminals[-1]
+
+    def warnings(self):
+        """Return the warnings and errors that any server has printed in any terminal."""
+        return [
+            line
+            for terminal in self.terminals
+            for server in terminal.servers
+            for line in server.text.splitlines()
+            if re.search("WARNING|ERROR|Traceback", line) and not CATCHING_UP.search(line)
+        ]
+
+
+def test_readme_from_top_to_bottom_ends_with_healthy_nodes_and_no_warnings(tmp_path):
     skip_without_own_network()
     program("curl")
-    in_own_network(lambda: connect_two_machines(tmp_path))
+    checkout = tmp_path / "10.0.0.1" / "checkout"
+    checkout.mkdir(parents=True)
+    for pattern in CHECKOUT:
+        for path in ROOT.glob(pattern):
+            (checkout / path.name).symlink_to(path)
+    # `make` locks this file while it installs, so a link would block the real checkout.
+    shutil.copy(ROOT / "Makefile", checkout)
+    # The machines can't reach a package index. Install what `make test` and `make run` would.
+    make = [program("make"), f"PYTHON={sys.executable}", "venv-dev", "venv-runtime"]
+    run_command(make, cwd=checkout, timeout=900)
+    in_own_network(lambda: follow_readme(tmp_path))
 
 
-def connect_two_machines(tmp_path):
-    shared, start_first, start_second, write, read = console_blocks(
+def follow_readme(directory):
+    add_switch("10.0.0.3")
+    with Computer("10.0.0.1", directory) as first, Computer("10.0.0.2", directory) as second:
+        first.run(lambda: follow_quick_start(first))
+        first.run(lambda: deploy_with_redis(first))
+        # The worst checkout for the second machine is a copy, which has the first one's nodes.
+        shutil.copytree(first.checkout, second.checkout, True, shutil.ignore_patterns(".venv"))
+        (second.checkout / ".venv").symlink_to(first.checkout / ".venv")
+        connect_two_machines(first, second)
+        assert first.warnings() + second.warnings() == []
+
+
+def follow_quick_start(computer):
+    start_first, start_second, write_and_read = console_blocks("README.md", "Quick start")
+    first, second, third = (computer.open_terminal() for _ in range(3))
+    first.type(command for command in start_first if command.text != "make test")
+    second.type(start_second)
+    third.type(write_and_read)
+    for path in re.findall(r"`GET (\S+)`", text_of("README.md")):
+        assert Client(3002).get(path.replace(":key", "banner")).status == 200
+    second.press_ctrl_c()
+    first.press_ctrl_c()
+
+
+def deploy_with_redis(computer):
+    start_worker, start_daphne, run_tests = console_blocks(
+        "README.md", "Run it with Daphne, a worker and Redis"
+    )
+    worker, daphne, _ = computer.terminals
+    node = NodeProcess(3001, computer.home / "unused")
+    with valkey() as redis, closing(Browser(node)) as browser:
+        worker.ports = daphne.ports = {"6379": redis.port}
+        worker.type(start_worker)
+        daphne.type(start_daphne)
+        eventually(lambda: node.client.data() == {"banner": "Back soon"})
+        assert redis.call("EXISTS", "{gossip}:place")
+        eventually(lambda: node.client.get("/gossip/health").json["health"]["reasons"] == [])
+
+        links = re.findall(r'href="([^"]*)">(\w+)<', browser.log_in().text)
+        pages = {title: path for path, title in links}
+        assert "banner" in browser.get(pages["Entries"])
+        assert "localhost:3001" in browser.get(pages["Members"])
+        daphne.press_ctrl_c()
+        worker.press_ctrl_c()
+    worker.type(run_tests)
+
+
+def connect_two_machines(first, second):
+    configure, start_first, start_second, check_health = console_blocks(
         "README.md", "Connect two machines"
     )
-    add_switch("10.0.0.3")
-    with ExitStack() as stack:
+    # Reuse the worker's terminal, with any variables that the reader has exported there.
+    here, there = first.terminals[0], second.run(second.open_terminal)
+    # The machines have no SSH server.
+    here.install("scp", ["cp"])
+    here.replacements[" 10.0.0.2:"] = f" {second.home}"
+    first.run(lambda: here.type(configure + start_first))
+    second.run(lambda: there.type(configure + start_second))
 
-        def open_terminal(address):
-            home = tmp_path / address
-            machine = stack.enter_context(Machine(address))
-            terminal = stack.enter_context(machine.run(lambda: Terminal(home, HOME=str(home))))
-            terminal.execute(f"PATH={Path(sys.executable).parent}{os.pathsep}$PATH")
-            terminal.type(shared)
-            return terminal
-
-        first, second = open_terminal("10.0.0.1"), open_terminal("10.0.0.2")
-        # The machines have no SSH server.
-        first.install("scp", ["cp"])
-        first.replacements = {" 10.0.0.2:": f" {second.directory}"}
-        first.type(start_first)
-        second.type(start_second)
-        first.type(write)
-        second.type(read)
-
-        second.type([Command("curl localhost:3001/gossip/peers", '…"encryption":"keys"…')])
-        for address in "10.0.0.1", "10.0.0.2":
-            url = f"http://{address}:3001/gossip/data/greeting"
-            assert '"reason":"forbidden"' in run_command(["curl", "--noproxy", "*", url]).stdout
+    assert '"status":"healthy"' in check_health[0].shown
+    encrypted = Command("curl localhost:3001/gossip/peers", '…"encryption":"keys"…')
+    for computer in first, second:
+        computer.run(computer.open_terminal).type([*check_health, encrypted])
+    first.run(lambda: Client(3001).set("greeting", "Hello"))
+    second.run(lambda: eventually(lambda: Client(3001).data() == {"greeting": "Hello"}))
+    for address in "10.0.0.1", "10.0.0.2":
+        url = f"http://{address}:3001/gossip/data"
+        assert '"reason":"forbidden"' in run_command(["curl", "--noproxy", "*", url]).stdout

@@ -10,7 +10,6 @@ from importlib.metadata import version
 import pytest
 
 from tests.support.child_process import BackgroundProcess
-from tests.support.manual import code_blocks, text_of
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 from tests.support.temporary_projects import SITE, Project
@@ -23,7 +22,7 @@ Template("{{% load gossip %}}" + {!r}).render(Context()).strip()
 
 
 def test_get_value_and_template_filter_use_default_only_for_missing_key(tmp_path):
-    [flag] = code_blocks(text_of("README.md"), "django")
+    flag = '{% if "flags/sale"|gossip_value %}Sale!{% endif %}'
     project = Project(tmp_path)
     with project.shell() as shell:
         both = (

@@ -97,6 +97,8 @@ def set_value(
 ) -> None:
     """Write a key, and wait until the node has stored it.
 
+    With several URLs, the write may be applied twice, unless you pass --if-absent or --if-version.
+
     The exit code is 4 if the condition of --if-absent or --if-version isn't met.
     """
     if if_absent and if_version:

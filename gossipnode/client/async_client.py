@@ -56,8 +56,8 @@ class AsyncClient:
     further calls wait for their turn. Open streams, exports and the client's own health checks
     don't count towards that limit.
 
-    `AsyncClient` takes the same arguments as `Client`, which also describes errors, failover, rate
-    limits, proxies and logging.
+    `AsyncClient` takes the same arguments as `Client`, which also describes errors, failover,
+    proxies and logging.
 
     Examples:
         >>> from gossipnode.client import AsyncClient

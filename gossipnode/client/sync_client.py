@@ -50,36 +50,10 @@ class Client:
     the client is closed, and `UnexpectedAnswer` if the server isn't a node or is too old for the
     request.
 
-    **Failover.** With several URLs, the client prefers the first one. It also prefers nodes whose
-    data is up to date to nodes that send a `Gossip-Stale` header. It returns to the first URL after
-    that node has been healthy for 5 seconds, or for up to a minute if the node has failed
-    repeatedly. A recent write postpones the return, so that you can read your own write. What
-    happens when a node fails depends on the call:
-
-    - A read switches to the next URL immediately if the node is down, reports that it is still
-      downloading the data, or responds with 429 or 503. It switches after 2 seconds if the node
-      doesn't respond. The last node gets the full `timeout`. Each retry tries the nodes again, and
-      gives each of them the full `timeout`. An `export` always gives each node the full `timeout`.
-    - A watch, `wait` or `listen` switches immediately if the node is down, and after about 6
-      seconds if the node doesn't respond.
-    - A write, `send` or `ask` switches only if it is certain that the node didn't accept the
-      request. Otherwise it raises `AnswerLost`, and the next write goes to another node.
-    - The exception is a 503 response in JSON from a gateway, which may have forwarded the request.
-      An unconditional write switches, so it may be applied twice. A message or a query is never
-      repeated, and raises `Unavailable` with the `effect` `"unknown"`.
-    - Conditional writes and the tag methods always use the first URL, because conditions and tags
-      apply to one node. The first read after `ConditionFailed` starts at the node that rejected the
-      write.
-    - `reply` always uses the node that delivered the query.
-
-    **Rate limits.** A request that a rate limit rejects with 429 has had no effect, so even a write
-    switches to the next URL. Conditional writes, the tag methods and `reply` never switch. If no
-    URL is left, the client waits for the time in the `Retry-After` header, or for 1 second if the
-    header is missing or invalid. A call raises `Unavailable` if that time is over 10 seconds or no
-    retries are left. Watches, `wait` and `listen` pause for up to 60 seconds per attempt. Once they
-    have connected, a 429 response never ends them.
-
-    A node also responds with 429 when its queue of outgoing messages is full. The client then
+    **Failover.** With several URLs, the client switches to another node when one fails, and an
+    unconditional write may then be applied twice. To prevent that, pass `if_version` or
+    `if_absent`. The rules for failover, retries and rate limits are in
+    `docs/reference/python.md#failover`.
     retries on the same node, and raises `Congested` when no retries are left.
 
     **Proxies.** The client uses `HTTP_PROXY`, `HTTPS_PROXY` and `ALL_PROXY`, except for `localhost`
@@ -107,9 +81,8 @@ class Client:
             `GOSSIP_COPIES` setting instead, keep the timeout above 5 seconds. With the default
             timeout, a write gets one more second, so that it receives the node's own error if the
             node gives up after 10 seconds.
-        retries: How many times to retry a failed request. Writes are retried only if the client
-            couldn't connect or the response was 429. Seven retries take 6 to 11 seconds, which is
-            longer than most restarts of a node.
+        retries: How many times to retry a failed request. Seven retries take 6 to 11 seconds, which
+            is longer than most restarts of a node.
         tls: The SSL context for `https://` URLs. By default, the client trusts the system's
             certificate authorities.
         startup_timeout: How many seconds `watch`, `watch_members`, `wait` and `listen` wait for a

@@ -18,6 +18,7 @@ from tests.support.waiting import eventually
 PAGE = "docs/reference/http.md"
 FIRST_ID, SECOND_ID = "0xbc5f5565…", "0x0f00c39a…"
 """The IDs of the two nodes in the examples."""
+DEPRECATED_ROUTES = {"gossip/aside", "gossip/aside/<key>", "p2p/peers", "p2p/stats"}
 REPLY_TOPIC = r"_reply/\w+"
 VARYING_TEXT = re.compile(rf"0x[0-9a-f]+…|\d{{4}}-\d\d-\d\dT[\d:.]+Z|\b\d{{13}}\b|{REPLY_TOPIC}")
 """Matches text that differs between runs: public keys, times, versions and reply topics."""
@@ -29,8 +30,11 @@ VARYING_FIELDS = {
 
 
 def matches(shown: Any, actual: Any, *, varies: bool = False) -> bool:
-    """Return whether a JSON value agrees with the example. A list may end with `…`."""
+    """Return whether a JSON value agrees with the example. Lists and objects may end with `…`."""
     if isinstance(shown, dict):
+        if "…" in shown and isinstance(actual, dict):
+            shown = {name: value for name, value in shown.items() if name != "…"}
+            actual = {name: value for name, value in actual.items() if name in shown}
         return (
             isinstance(actual, dict)
             and shown.keys() == actual.keys()
@@ -62,7 +66,7 @@ def events(stream: str) -> list[list[Any]]:
 
 def documents(text: str) -> list[Any]:
     """Return the JSON values in a response: one, or one per line."""
-    text = re.sub(r"^ *…$", '"…"', text, flags=re.MULTILINE)
+    text = re.sub(r"^ *…$", '"…"', text, flags=re.MULTILINE).replace(", …}", ', "…": null}')
     try:
         return [json.loads(text)]
     except ValueError:
@@ -149,7 +153,7 @@ def test_http_examples_return_documented_responses(manual_shell: CheckoutShell) 
     reader.check_streams()
 
 
-@pytest.mark.parametrize("route", sorted(VIEWS.keys() - {"api/docs"}))
+@pytest.mark.parametrize("route", sorted(VIEWS.keys() - {"api/docs"} - DEPRECATED_ROUTES))
 def test_http_reference_has_example_for_every_method_of_each_route(route: str) -> None:
     url = re.compile(rf"localhost:300\d/{re.sub(r'<.+>', r'[^ ?]+', route)}(?=[?' ]|$)")
     shown = set()
@@ -159,6 +163,11 @@ def test_http_reference_has_example_for_every_method_of_each_route(route: str) -
             shown.add(explicit[1] if explicit else "POST" if " -d " in command.text else "GET")
     methods = {"GET", "POST", "PUT", "DELETE"}
     assert shown == {method for method in methods if hasattr(VIEWS[route], method.lower())}
+
+
+def test_deprecated_endpoints_table_lists_every_deprecated_route() -> None:
+    listed = re.findall(r"^\| `[A-Z]+ /(\S+)` \|", text_of(PAGE), re.MULTILINE)
+    assert {route.replace(":key", "<key>") for route in listed} == DEPRECATED_ROUTES
 
 
 def test_member_event_table_lists_every_member_event() -> None:

@@ -241,3 +241,15 @@ def test_message_is_not_repeated_after_503_from_gateway(connect, server, other_s
 def test_unconditional_write_fails_over_after_503_from_gateway(connect, server, other_server):
     server.is_failing_gateway = True
     assert connect([server.url, other_server.url]).set("k", 1).version == 1
+
+
+@pytest.mark.parametrize(
+    ("urls", "condition"), [(1, {}), (2, {"if_absent": True}), (2, {"if_version": 1})]
+)
+def test_conditional_or_single_url_write_is_not_repeated_after_503_from_gateway(
+    connect, server, other_server, urls, condition
+):
+    server.is_failing_gateway = True
+    with pytest.raises(Unavailable):
+        connect([server.url, other_server.url][:urls]).set("k", 1, **condition)
+    assert (len(server.requests), other_server.requests) == (1, [])

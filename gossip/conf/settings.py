@@ -130,8 +130,9 @@ class NodeSettings:
     suspicion_timeout: int = variable(
         "GOSSIP_SUSPICION_TIMEOUT",
         parsers.auto(30_000, parsers.integer(_SHORTEST_TIME, _DAY)),
-        "How long a member can be silent before it is marked as `suspected`. With `auto`, this"
-        " takes about two seconds, and a silent connection is closed after 30 seconds.",
+        "How long a member can be silent before it is marked as `suspected`. With `auto`, it is"
+        " suspected as soon as its pings time out, and a silent connection is closed after 30"
+        " seconds.",
         default=parsers.AUTO,
         unit="ms",
         engine=True,

@@ -23,7 +23,6 @@ PAGE = "docs/django/serve.md"
 SERVICE = dict(re.findall(r"^(\w+)=(.*)$", UNIT, re.MULTILINE))
 ENVIRONMENT = " ".join(re.findall(r"^Environment=(.*)$", UNIT, re.MULTILINE))
 (SETTINGS,) = re.findall(r"`(DJANGO_SETTINGS_MODULE=.*?)` for gunicorn", text_of(PAGE))
-URLS = "from django.urls import path\nfrom . import views\nurlpatterns = [path('', views.index)]"
 ON_THE_LAPTOP = "from gossip import services; services.set('flags/sale', True)"
 GOSSIPNODE = shlex.join([sys.executable, "-c", "from gossipnode.cli.main import main; main()"])
 
@@ -52,8 +51,8 @@ class Machine:
             self.run(Command(f'.venv/bin/python manage.py shell -c "{ON_THE_LAPTOP}"'))
             settings.write("DEBUG, ALLOWED_HOSTS = False, ['*']\n")
         (shop / "production.py").write_text(self.local(*python_files(PAGE, "production.py")))
-        (shop / "views.py").write_text(*python_files(PAGE, "views.py"))
-        (shop / "urls.py").write_text(URLS)
+        with (shop / "urls.py").open("a") as urls:
+            urls.write(*python_files("docs/django/install.md", "urls.py"))
 
     def local(self, text: str) -> str:
         for address, port in self._ports.items():

@@ -27,7 +27,7 @@ from tests.integration.standalone_project.customized_project import (
 )
 from tests.support.admin_browser import NAME, PASSWORD, Browser
 from tests.support.cluster import Cluster, with_key
-from tests.support.manual import commands, fenced_blocks, text_of
+from tests.support.manual import commands, fenced_blocks, python_files, text_of
 from tests.support.node_process import Launch, started
 from tests.support.temporary_projects import Checkout
 from tests.support.waiting import eventually
@@ -445,6 +445,17 @@ def test_steps_in_extend_guide_work(tmp_path):
                 _type(node, next(typed), running)
         with connect(f"ws://localhost:{node.port}/door", proxy=None) as door:
             assert door.recv(30) == '{"open": true}'
+
+        # The guide's last step refers to these settings in the reference.
+        examples = python_files("docs/reference/project.md", SETTINGS)
+        [permissions] = [code for code in examples if "NodeToken" in code]
+        node.add({SETTINGS: permissions})
+        node.stop()
+        node.bring_up()
+        with httpx.Client(base_url=f"http://localhost:{node.port}", trust_env=False) as web:
+            assert web.get("/gossip/data").status_code == 401
+            assert web.get("/gossip/data", headers=BEARER).status_code == 200
+            assert web.post("/orders", data={"item": "tea"}, headers=BEARER).status_code == 403
 
 
 def _type(node, command, running):

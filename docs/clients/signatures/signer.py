@@ -1,6 +1,9 @@
 """Replies to each query on the topic `sign` with a signature of the query's value.
 
 The signer also publishes its public key in a tag called `signer`. See docs/clients/messages.md.
+
+Run `python signer.py` on five machines that each have a node. Give the nodes a cluster key, because
+an outsider could otherwise reply under the ID of one of your nodes.
 """
 
 import threading

@@ -181,7 +181,7 @@ def forget(
     """
     if bool(named) == lost:
         raise Failure("Name the members to forget, or give --lost, but not both.", ExitCode.USAGE)
-    with node(url, token) as client:
+    with node(url, token, safe_to_repeat=True) as client:
         listed = client.members(StatusChoice.LOST if lost else StatusChoice.ALL)
         # The name of an active member may also be the name of an absent member that it replaced.
         names = [_names(it) if it.status != StatusChoice.ACTIVE else {it.node_id} for it in listed]

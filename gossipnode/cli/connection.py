@@ -38,12 +38,22 @@ because importing the classes would load the client for every command.
 
 
 @contextmanager
-def node(url: str | None, token: str | None) -> Iterator["Client"]:
-    """Yield a `Client` for the node, and convert its errors to a `Failure` with an exit code."""
+def node(url: str | None, token: str | None, *, safe_to_repeat: bool = False) -> Iterator["Client"]:
+    """Yield a `Client` for the node, and convert its errors to a `Failure` with an exit code.
+
+    `UNREACHABLE` invites a retry. After a request that may have taken effect, it is therefore used
+    only if the command is `safe_to_repeat`.
+    """
     _load_httpx()
     from gossipnode.client import Client, ClientError, Unreachable
     from gossipnode.client.address import with_path_advice
-    from gossipnode.client.errors import BadRequest, KeyMissing, UnexpectedAnswer, explained
+    from gossipnode.client.errors import (
+        BadRequest,
+        KeyMissing,
+        UnexpectedAnswer,
+        as_sentence,
+        explained,
+    )
 
     handler = _WarningPrinter()
     CLIENT_LOG.addHandler(handler)
@@ -61,7 +71,11 @@ def node(url: str | None, token: str | None) -> Iterator["Client"]:
             line += " If your site's node serves no HTTP, use gossip.services in `manage.py shell`."
         elif isinstance(error, Unreachable) and not (url or os.environ.get("GOSSIP_URL")):
             line += " To use a node at another address, pass --url or set GOSSIP_URL."
-        raise Failure(line, _EXIT_CODES.get(type(error).__name__, ExitCode.FAILED)) from error
+        code = _EXIT_CODES.get(type(error).__name__, ExitCode.FAILED)
+        if code is ExitCode.UNREACHABLE and error.effect == "unknown" and not safe_to_repeat:
+            line = f"{as_sentence(line)} The request may have taken effect."
+            code = ExitCode.UNKNOWN
+        raise Failure(line, code) from error
     finally:
         CLIENT_LOG.removeHandler(handler)
 

@@ -4,6 +4,7 @@ import pytest
 
 from gossipnode.cli.connection import node
 from gossipnode.cli.exit_codes import Failure
+from gossipnode.cli.main import main
 from gossipnode.client import (
     AnswerLost,
     ClientError,
@@ -14,6 +15,7 @@ from gossipnode.client import (
     UnexpectedAnswer,
     WaitTimeout,
 )
+from tests.gossipnode.client.servers import serving
 
 
 @pytest.mark.parametrize(
@@ -32,3 +34,13 @@ def test_client_errors_map_to_exit_codes(error: type[ClientError], code: int) ->
     with pytest.raises(Failure, match="what happened") as failure, node(None, None):
         raise error("what happened")
     assert failure.value.code == code
+
+
+@pytest.mark.parametrize(
+    ("command", "code"), [("set k 1", 7), ("delete k", 7), ("send orders 1", 7), ("get k", 5)]
+)
+def test_gateway_503_reports_that_write_may_have_taken_effect(command, code, capfd):
+    with serving() as gateway:
+        gateway.is_failing_gateway = True
+        assert main([*command.split(), "--url", gateway.url]) == code
+    assert ("may have taken effect" in capfd.readouterr().err) == (code == 7)

@@ -54,7 +54,6 @@ class Client:
     unconditional write may then be applied twice. To prevent that, pass `if_version` or
     `if_absent`. The rules for failover, retries and rate limits are in
     `docs/reference/python.md#failover`.
-    retries on the same node, and raises `Congested` when no retries are left.
 
     **Proxies.** The client uses `HTTP_PROXY`, `HTTPS_PROXY` and `ALL_PROXY`, except for `localhost`
     and loopback addresses. If a variable is also set in lowercase, the lowercase one wins. A proxy

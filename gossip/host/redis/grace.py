@@ -42,8 +42,8 @@ class Grace:
         self._term = term
         self._free_from = -inf
         self._missing_since: float | None = None
-        self._ends = inf
-        """The time at which the other worker's lease expires, according to the last poll."""
+        self._ends_by = inf
+        """The latest time at which the other worker's lease can expire, unless it is renewed."""
         self.holder_lives = False
         """Whether the lease was seen to be renewed. A killed worker's lease only runs out."""
 
@@ -53,11 +53,15 @@ class Grace:
             return now >= self._missing_since + FIRST_LOOK * self._term
         return now >= self._free_from
 
-    def saw_held(self, now: float, left: float) -> None:
-        """Record that another process holds the lease for `left` more seconds."""
-        before, self._ends = self._ends, now + left
-        self.holder_lives |= self._ends - before > RENEWED * self._term
-        self._free_from, self._missing_since = self._ends - LEFT * self._term, None
+    def saw_held(self, sent: float, received: float, left: float) -> None:
+        """Record that another process holds the lease for `left` more seconds.
+
+        Redis measured `left` at some time between `sent` and `received`. Allow for that whole
+        range, so that a slow response doesn't make the next one look like a renewal.
+        """
+        self.holder_lives |= sent + left - self._ends_by > RENEWED * self._term
+        self._ends_by = min(self._ends_by, received + left)
+        self._free_from, self._missing_since = sent + left - LEFT * self._term, None
 
     def saw_missing(self, now: float) -> None:
         """Record that the lease is missing, and that Redis accepts writes."""

@@ -236,7 +236,7 @@ class Lease:
             self.last_epoch = max(self.last_epoch, *found)
             return True
         holder, milliseconds = found
-        self._grace.saw_held(sent, milliseconds / 1000)
+        self._grace.saw_held(sent, self._clock(), milliseconds / 1000)
         self._check_node(holder)
         return False
 
@@ -298,7 +298,7 @@ async def is_free(redis: Redis, prefix: str, grace: Grace, *, first_look: bool) 
         grace.saw_outage()
         raise
     if left != _RELEASED:
-        grace.saw_held(sent, left / 1000)
+        grace.saw_held(sent, time.monotonic(), left / 1000)
     return bool(left == _RELEASED)
 
 

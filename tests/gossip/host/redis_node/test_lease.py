@@ -3,6 +3,7 @@
 import asyncio
 import json
 import time
+from contextlib import suppress
 from math import inf
 
 import pytest
@@ -119,6 +120,20 @@ async def test_worker_counts_as_standby_only_after_seeing_active_worker_renew_le
     assert await active.renew(b"", 1)
     assert not await standby.try_acquire()
     assert standby.stood_by
+
+
+async def test_slow_response_does_not_make_lease_of_dead_worker_look_renewed(
+    server: Valkey, redis: Redis
+) -> None:
+    await redis.set(LEASE, "a dead worker", px=3_600_000)
+    grace = Grace(3.0)
+    # The first response takes longer than the time between two renewals.
+    server.call("CLIENT", "PAUSE", "600")
+    # Redis may miss the timeout on a slow machine, which also mustn't count as a renewal.
+    for _ in range(3):
+        with suppress(RedisUnavailable):
+            assert not await is_free(redis, "p", grace, first_look=True)
+    assert not grace.holder_lives
 
 
 async def test_only_holder_can_release_lease(active: Lease, standby: Lease) -> None:

@@ -31,6 +31,8 @@ _ONLY_FOR_DEBUGGING: Final = {
     "lease_taken",
 }
 """Routine startup events, which are shown only at the level `debug`."""
+_POLLING: Final = {"lease", "view"}
+"""The parts that use Redis regularly, and therefore notice when an outage ends."""
 _DIM: Final = "2"
 _COLORS: Final = {"INFO": "32", "WARNING": "33", "ERROR": "1;31", "CRITICAL": "1;31"}
 
@@ -64,13 +66,11 @@ class ConsoleHandler(logging.Handler):
             part, _, change = event.rpartition("_")
             is_news = event not in _ONLY_FOR_DEBUGGING and "caused_by" not in fields
             if change == "failing" and "redis" in fields:
-                is_news = not any(self._without_redis.values())
-                self._without_redis[part] = True
+                is_news = self._begins_outage(part)
             elif change == "failing":
                 self._without_redis.pop(part, None)
             elif change == "recovered" and part in self._without_redis:
-                is_news = [each for each, lasts in self._without_redis.items() if lasts] == [part]
-                self._without_redis[part] = False
+                is_news = self._ends_outage(part)
                 text = self._line("INFO", "Redis works again.")
             if event == "listening":
                 # A browser can't open the address that stands for all interfaces.
@@ -104,6 +104,25 @@ class ConsoleHandler(logging.Handler):
         """Write a line that isn't an event, and that other handlers therefore don't receive."""
         if logging.getLogger(NAME).isEnabledFor(level):
             STDERR.write_escaped(f"{self._line(logging.getLevelName(level), text, label)}\n")
+
+    def _begins_outage(self, part: str) -> bool:
+        """Record that a part has lost Redis, and return True if it is the first to notice."""
+        shows_recoveries = logging.getLogger(NAME).isEnabledFor(logging.INFO)
+        if part in _POLLING and part in self._without_redis and not shows_recoveries:
+            # A part reports each outage once, so the previous outage has ended unseen.
+            self._without_redis.clear()
+        is_first = not any(self._without_redis.values())
+        self._without_redis[part] = True
+        return is_first
+
+    def _ends_outage(self, part: str) -> bool:
+        """Record that a part can use Redis again, and return True if that ends the outage."""
+        was_failing, self._without_redis[part] = self._without_redis[part], False
+        if part in _POLLING and not self._without_redis.get("lease"):
+            # Don't wait for the other parts, which may be idle or have been stopped. Only wait for
+            # the lease, because Redis may allow reads while it rejects writes.
+            self._without_redis = dict.fromkeys(self._without_redis, False)
+        return was_failing and not any(self._without_redis.values())
 
     def _line(self, level: str, text: str, label: str = "") -> str:
         parts = [

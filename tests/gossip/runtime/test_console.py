@@ -108,7 +108,7 @@ def test_routine_startup_events_are_shown_only_at_debug_level():
 def test_overlapping_redis_outages_are_shown_once():
     shown = lines(
         "from gossip.utils.redis_errors import RedisOutage\n"
-        "outages = [RedisOutage(name, 'db:6379') for name in ('publishing', 'lease', 'view')]\n"
+        "outages = [RedisOutage(name, 'db:6379') for name in ('publishing', 'view', 'lease')]\n"
         "for each in outages: each.begin(ConnectionRefusedError(111, 'Connection refused'))\n"
         "for each in outages: log.info('stopping'); each.end()"
     )
@@ -125,6 +125,23 @@ def test_redis_outages_with_same_name_end_with_one_line():
     )
     assert shown[1:] == ["INFO    Redis works again."]
     assert "Redis requires a password" in shown[0]
+
+
+REDIS_USERS = """
+from gossip.utils.redis_errors import RedisOutage
+lease, view, layer = (RedisOutage(name, 'db:6379') for name in ('lease', 'view', 'layer'))
+error = ConnectionRefusedError(111, 'Connection refused')
+"""
+
+
+@pytest.mark.parametrize(
+    ("level", "expected"), [("info", ["WARNING", "INFO"] * 2), ("warning", ["WARNING"] * 2)]
+)
+def test_every_redis_outage_is_shown_although_one_user_never_reports_recovery(level, expected):
+    outage = "lease.begin(error); lease.end()\n"
+    code = f"{REDIS_USERS}layer.begin(error); view.begin(error)\n{outage * 2}"
+    shown = lines(code, setup=f"logs.configure({level!r})")
+    assert [line.split()[0] for line in shown] == expected
 
 
 def test_event_that_another_event_explains_is_hidden():

@@ -8,10 +8,10 @@ from time import monotonic
 from typing import Any, Final, TypeAlias, TypeVar
 
 from asgiref.sync import ThreadSensitiveContext, sync_to_async
+from django.db import connections
 
 from gossip.core.errors import GossipError
 from gossip.runtime.tasks import Tasks
-from gossip.utils.broken_connections import close_broken_connections
 from gossip.utils.log import get_logger
 
 Job: TypeAlias = Callable[[], Coroutine[Any, Any, None]]
@@ -73,15 +73,19 @@ def run_in_background(job: J) -> J:
 
 def start(tasks: Tasks) -> None:
     """Start all registered jobs. The node's runner calls this when the process starts serving."""
-    tasks.start(_start_with_own_thread(tasks))
+    # Signals get a separate thread, because each signal closes that thread's old database
+    # connections, and a project's job may still be reading from its connection.
+    signals = [job for job in _jobs if job.__module__ == "gossip.signals"]
+    for jobs in signals, [job for job in _jobs if job not in signals]:
+        tasks.start(_start_with_own_thread(tasks, jobs))
 
 
-async def _start_with_own_thread(tasks: Tasks) -> None:
+async def _start_with_own_thread(tasks: Tasks, jobs: list[Job]) -> None:
     # Give the jobs their own thread for `sync_to_async` calls, so that those don't queue behind
     # synchronous consumers. The context is never exited, because exiting waits for that thread, and
     # a signal receiver may be stuck in it.
     await AsyncExitStack().enter_async_context(ThreadSensitiveContext())
-    for job in _jobs:
+    for job in jobs:
         tasks.start(keep_running(job))
 
 
@@ -116,6 +120,16 @@ def _is_cancelled() -> bool:
     return task is not None and task.cancelling() > 0
 
 
+def _close_broken_connections() -> None:
+    """Close the jobs' broken database connections, as Django does after a request.
+
+    `close_old_connections` would also close healthy ones, which other jobs may be reading from.
+    """
+    for connection in connections.all(initialized_only=True):
+        if connection.connection is not None and not connection.is_usable():
+            connection.close()
+
+
 async def keep_running(job: Job) -> None:
     """Run a job until it returns; log each failure, and start it again after a pause."""
     name = getattr(job, "__qualname__", repr(job))
@@ -143,6 +157,6 @@ async def keep_running(job: Job) -> None:
             pause = FIRST_PAUSE
         # Restart the job even if this fails, or if another job is blocking the shared thread.
         with suppress(Exception):
-            await asyncio.wait_for(sync_to_async(close_broken_connections)(), pause)
+            await asyncio.wait_for(sync_to_async(_close_broken_connections)(), pause)
         await asyncio.sleep(pause)
         pause = min(2 * pause, LONGEST_PAUSE)

@@ -23,6 +23,7 @@ from contextlib import suppress
 from typing import Final
 
 from asgiref.sync import sync_to_async
+from django.db import close_old_connections
 from django.dispatch import Signal
 
 from gossip import services
@@ -31,7 +32,6 @@ from gossip.core.errors import GossipError
 from gossip.services import Change, ChangeKind, Gap, Message
 from gossip.services.messages import skip_expired
 from gossip.services.reads import Listing, aslices_of, tombstone_if_expired
-from gossip.utils.broken_connections import close_broken_connections
 
 entry_changed: Final = Signal()
 """Sent when a key is set or deleted on any node, or expires.
@@ -48,7 +48,8 @@ Examples:
     Remove a cached copy when its key changes::
 
         from django.core.cache import cache
-        from django.dispatch import receiver
+        from django.db import close_old_connections
+from django.dispatch import receiver
 
         from gossip.signals import entry_changed
 
@@ -174,7 +175,7 @@ async def send_messages(begun: Callable[[], None] = lambda: None) -> None:
 
 
 async def _send_received(items: Iterable[Message | Gap | None]) -> None:
-    await sync_to_async(close_broken_connections)()
+    await sync_to_async(close_old_connections)()
     for item in items:
         if not isinstance(item, Message):
             await messages_missed.asend_robust(None, node_id=item and item.sender)
@@ -191,7 +192,7 @@ async def _send_current_state(kinds: set[ChangeKind], changes: services.Watch) -
 
     Returns the ID from which the watch can be resumed.
     """
-    await sync_to_async(close_broken_connections)()
+    await sync_to_async(close_old_connections)()
     if ChangeKind.PEER_JOINED in kinds:
         await _send_members()
     return await _send_entries(changes) if kinds & _DATA_KINDS else changes.start
@@ -236,7 +237,7 @@ async def _send_entries(changes: services.Watch) -> str:
 
 async def _send(change: Change) -> None:
     # Django closes broken connections after a request, but receivers run outside of requests.
-    await sync_to_async(close_broken_connections)()
+    await sync_to_async(close_old_connections)()
     if change.kind in _DATA_KINDS:
         await entry_changed.asend_robust(None, key=change.subject, entry=change.entry)
     else:

@@ -35,7 +35,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "constance": {"cache", "services", "utils"},
     "layer": {"core", "rpc", "services", "utils"},
     "background": {"core", "runtime", "utils"},
-    "signals": {"background", "core", "services", "utils"},
+    "signals": {"background", "core", "services"},
     "testing": {"core", "runtime", "services", "utils"},
     "testing_plugin": {"testing"},
     "api": {"conf", "core", "formats", "services", "utils"},

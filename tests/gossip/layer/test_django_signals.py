@@ -8,8 +8,9 @@ import pytest
 from asgiref.sync import sync_to_async
 from django.db import connections
 
-from gossip import services, signals
+from gossip import background, services, signals
 from gossip.runtime import listeners, registry, watch
+from gossip.runtime.tasks import Tasks
 from gossip.runtime.timers import instant
 from gossip.signals import (
     entry_changed,
@@ -64,23 +65,43 @@ async def test_receivers_get_changes_of_data_and_members(
 
 
 @pytest.mark.usefixtures("node")
-def test_signal_does_not_close_connection_that_job_is_reading_from(
-    received, tmp_path, django_db_blocker
+def test_signal_closes_old_connection_of_receivers_but_not_of_job(
+    tmp_path, django_db_blocker, monkeypatch
 ) -> None:
+    used, rows = [], []
+
+    def receiver(**_: Any) -> None:
+        connections[alias].ensure_connection()
+        used.append(connections[alias].connection)
+        if len(used) == 2:
+            connections.close_all()
+
     async def job() -> None:
         cursor = await sync_to_async(lambda: connections[alias].cursor().execute("SELECT 1"))()
-        sending = asyncio.create_task(send_changes())
-        try:
-            await until(lambda: services.watch_counts().watching == 1)
-            await services.aset("key", 1)
-            await until(lambda: received)
-            assert await sync_to_async(cursor.fetchall)() == [(1,)]
-        finally:
-            sending.cancel()
-            await sync_to_async(connections.close_all)()
+        await until(lambda: services.watch_counts().watching == 1)
+        await services.aset("first", 1)
+        await services.aset("second", 1)
+        await until(lambda: len(used) == 2)
+        fetched = await sync_to_async(cursor.fetchall)()
+        await sync_to_async(connections.close_all)()
+        rows.extend(fetched)
 
+    async def serve() -> None:
+        tasks = Tasks()
+        background.start(tasks)
+        try:
+            await until(lambda: rows)
+        finally:
+            await tasks.stop()
+
+    monkeypatch.setattr(background, "_jobs", [send_changes, job])
+    entry_changed.connect(receiver)
     with django_db_blocker.unblock(), database_at(tmp_path / "site.sqlite3") as alias:
-        asyncio.run(job())
+        connections.settings[alias]["CONN_MAX_AGE"] = 0
+        asyncio.run(serve())
+    entry_changed.disconnect(receiver)
+    assert rows == [(1,)]
+    assert used[0] is not used[1]
 
 
 @pytest.mark.usefixtures("node")

@@ -250,13 +250,13 @@ def test_runserver_logs_warning_about_port_in_dotenv(clone):
     assert re.search("data/3001.*PORT=3005.*data/3005", line)
 
 
-def test_web_process_with_redis_and_no_worker_suggests_rungossip_no_web(clone, server):
+def test_web_process_with_redis_and_no_worker_suggests_rungossip(clone, server):
     port = free_port()
     web = clone.start(f"GOSSIP_REDIS_URL={server.url} {DAPHNE} -p {port}")
     refused = Client(port).post("colour", "blue")
     assert refused.status == 503
-    assert "`manage.py rungossip --no-web`" in refused.json["message"]
-    assert "`manage.py rungossip --no-web`" in web.events("worker_missing")[0]
+    assert "Start `python manage.py rungossip`" in refused.json["message"]
+    assert "Start `python manage.py rungossip`" in web.events("worker_missing")[0]
 
 
 def test_superuser_can_log_in_to_admin_under_runserver_on_custom_port(clone):
@@ -327,6 +327,6 @@ def test_second_runserver_fails_with_advice_to_set_port(clone):
     first, second = free_port(), free_port()
     clone.start(f"{RUNSERVER} {first}")
     refusal = clone.run(f"{RUNSERVER} {second}", status=1)
-    assert "To start a second node, set the variable PORT" in refusal
+    assert "A second node needs a free PORT and another GOSSIP_DATA_DIR" in refusal
     clone.start(f"PORT={second} {RUNSERVER} {second}")
     assert Client(first).node_id() != Client(second).node_id()

@@ -70,7 +70,7 @@ def test_every_server_logs_settings_warnings_without_revealing_tokens(tmp_path, 
     checkout.add({SETTINGS: f"GOSSIP_API_TOKENS = os.environ['GOSSIP_READ_TOKENS'] = {TOKEN!r}"})
     with checkout:
         output = checkout.tail()
-    for word in ("SESSION_ENGINE", "OriginValidator", "GOSSIP_API_TOKENS", "GOSSIP_READ_TOKENS"):
+    for word in ("SESSION_ENGINE", "ALLOWED_HOSTS", "GOSSIP_API_TOKENS", "GOSSIP_READ_TOKENS"):
         assert word in output
     assert TOKEN not in output
 

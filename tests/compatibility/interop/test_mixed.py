@@ -154,7 +154,9 @@ async def test_idle_mixed_cluster_opens_no_connections_and_changes_no_versions(
     mixed: Mixed,
 ) -> None:
     await soon(mixed.is_whole)
-    await soon(lambda: mixed.ours[0].stats()["gossipRounds"] >= IDLE_ROUNDS)
+    # Let the cluster settle. On a slow machine, the earlier bursts make nodes replace connections.
+    settled = (await asyncio.to_thread(mixed.ours[0].stats))["gossipRounds"] + IDLE_ROUNDS
+    await soon(lambda: mixed.ours[0].stats()["gossipRounds"] >= settled)
     await asyncio.to_thread(mixed.ours[0].set, "idle", 1)
     await soon(lambda: "idle" in agree(mixed.everybody))
     before = [await asyncio.to_thread(client.stats) for client in mixed.ours]

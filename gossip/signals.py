@@ -48,8 +48,7 @@ Examples:
     Remove a cached copy when its key changes::
 
         from django.core.cache import cache
-        from django.db import close_old_connections
-from django.dispatch import receiver
+        from django.dispatch import receiver
 
         from gossip.signals import entry_changed
 

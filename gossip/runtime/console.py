@@ -109,7 +109,8 @@ class ConsoleHandler(logging.Handler):
         """Record that a part has lost Redis, and return True if it is the first to notice."""
         shows_recoveries = logging.getLogger(NAME).isEnabledFor(logging.INFO)
         if part in _POLLING and part in self._without_redis and not shows_recoveries:
-            # A part reports each outage once, so the previous outage has ended unseen.
+            # Forget the previous outage. At this log level, we don't receive the events that report
+            # a recovery, but a part reports each outage only once, so this must be a new one.
             self._without_redis.clear()
         is_first = not any(self._without_redis.values())
         self._without_redis[part] = True
@@ -119,8 +120,9 @@ class ConsoleHandler(logging.Handler):
         """Record that a part can use Redis again, and return True if that ends the outage."""
         was_failing, self._without_redis[part] = self._without_redis[part], False
         if part in _POLLING and not self._without_redis.get("lease"):
-            # Don't wait for the other parts, which may be idle or have been stopped. Only wait for
-            # the lease, because Redis may allow reads while it rejects writes.
+            # Mark all parts as recovered, because a part that is idle or has been stopped never
+            # reports its recovery. Don't do so while the lease is failing, because Redis may allow
+            # reads while it still rejects writes.
             self._without_redis = dict.fromkeys(self._without_redis, False)
         return was_failing and not any(self._without_redis.values())
 

@@ -12,10 +12,10 @@ import httpx
 from gossipnode.client import batches, endpoints, messages
 from gossipnode.client.address import options
 from gossipnode.client.arguments import as_float, checked_timeout
-from gossipnode.client.async_watch import AsyncWatch
 from gossipnode.client.connections import AsyncConnections
 from gossipnode.client.errors import ClientError
 from gossipnode.client.failover import INHERITED, NodeSelector, PerProcess, Probe
+from gossipnode.client.guarded_iterator import GuardedIterator
 from gossipnode.client.listen import WAIT, MessageReader, QueryStream, Subscriber
 from gossipnode.client.models import (
     Change,
@@ -168,7 +168,7 @@ class AsyncClient:
         version = endpoints.required_version(only_if, if_version)
         return await self._call(endpoints.delete(key, if_version=version, copies=copies))
 
-    async def entries(self, prefix: str = "") -> AsyncIterator[Entry]:
+    def entries(self, prefix: str = "") -> AsyncIterator[Entry]:
         """Iterate over the keys that start with a prefix, in sorted order.
 
         This is the async version of `Client.entries`, which describes the details.
@@ -181,6 +181,9 @@ class AsyncClient:
             limits/download 50
             limits/upload 20
         """
+        return GuardedIterator(self._entries(prefix))
+
+    async def _entries(self, prefix: str) -> AsyncGenerator[Entry, None]:
         call: endpoints.Call[endpoints.KeyPage] | None = endpoints.page(prefix)
         while call is not None:
             page = await self._call(call)
@@ -259,7 +262,7 @@ class AsyncClient:
         """
         await self._call(batches.empty(copies, merges=merge))
 
-    async def export(self, prefix: str = "", *, partial: bool = False) -> AsyncIterator[bytes]:
+    def export(self, prefix: str = "", *, partial: bool = False) -> AsyncIterator[bytes]:
         """Export keys in the format that `merge` and the `gossipnode import` command read.
 
         This is the async version of `Client.export`, which describes the details.
@@ -272,6 +275,9 @@ class AsyncClient:
             {"key":"stock/tea","value":12,"version":...}
             {"entries":1}
         """
+        return GuardedIterator(self._export(prefix, partial=partial))
+
+    async def _export(self, prefix: str, *, partial: bool) -> AsyncGenerator[bytes, None]:
         export = batches.Export(prefix, partial=partial)
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=True)
         await self._probe(attempts.probes())
@@ -504,7 +510,7 @@ class AsyncClient:
         """
         keys = KeysTarget(prefix, current=current, exact=exact)
         watcher = self._watcher(keys, on_synced=on_synced)
-        return AsyncWatch(self._until_closed(self._read_changes(watcher)))
+        return GuardedIterator(self._until_closed(self._read_changes(watcher)))
 
     def watch_members(
         self, *, current: bool = False, on_synced: Callable[[], object] | None = None
@@ -525,7 +531,7 @@ class AsyncClient:
             active
         """
         watcher = self._watcher(MembersTarget(current=current), on_synced=on_synced)
-        return AsyncWatch(self._until_closed(self._read_changes(watcher)))
+        return GuardedIterator(self._until_closed(self._read_changes(watcher)))
 
     async def wait(self, key: str, *, newer_than: int = 0, within: float | None = None) -> Entry:
         """Wait until a key exists, or until it has a newer version, and return it.

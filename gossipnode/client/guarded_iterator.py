@@ -1,4 +1,4 @@
-"""The iterator that `AsyncClient.watch()` and `AsyncClient.watch_members()` return."""
+"""The iterator that `AsyncClient` returns for watches, entries and exports."""
 
 from collections.abc import AsyncGenerator
 from typing import Any, TypeVar
@@ -8,11 +8,11 @@ from gossipnode.client.errors import BadRequest
 T = TypeVar("T")
 
 
-class AsyncWatch(AsyncGenerator[T, None]):
+class GuardedIterator(AsyncGenerator[T, None]):
     """Wraps an async generator, and raises `BadRequest` if it is read after a cancelled read.
 
     A cancellation finishes a generator. Without this wrapper, the next read would end the caller's
-    loop as if the client had been closed.
+    loop as if there were no more items.
     """
 
     def __init__(self, items: AsyncGenerator[T, None]) -> None:
@@ -24,8 +24,8 @@ class AsyncWatch(AsyncGenerator[T, None]):
 
         if self._was_cancelled:
             raise BadRequest(
-                "The watch has ended, because a wait for its next change timed out or was"
-                " cancelled. Start a new watch, and read it in a task of its own without a timeout."
+                "This iterator has ended, because a wait for its next item timed out or was"
+                " cancelled. Start a new one, and read it in a task of its own without a timeout."
             )
         try:
             return await self._items.asend(value)

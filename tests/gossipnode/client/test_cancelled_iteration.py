@@ -1,4 +1,4 @@
-"""An async watch raises an error when it is read after a cancelled wait."""
+"""An iterator of `AsyncClient` raises an error when it is read after a cancelled wait."""
 
 import asyncio
 from collections.abc import AsyncGenerator
@@ -20,6 +20,16 @@ async def test_read_after_timeout_raises_until_watch_is_closed(node, method):
                 with pytest.raises(BadRequest, match="cancelled"):
                     await anext(watch)
         assert [change async for change in watch] == []
+
+
+@pytest.mark.parametrize("method", ["entries", "export"])
+async def test_listing_read_after_timeout_raises_instead_of_ending_early(node, method):
+    async with AsyncClient(url(node)) as client:
+        items = getattr(client, method)()
+        with node.paused(), pytest.raises(TimeoutError):
+            await asyncio.wait_for(anext(items), 0.1)
+        with pytest.raises(BadRequest, match="cancelled"):
+            await anext(items)
 
 
 async def test_watch_supports_async_generator_methods(node):

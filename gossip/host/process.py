@@ -113,6 +113,10 @@ def forward_signal(number: signal.Signals) -> None:
     signal.raise_signal(signal.SIGTERM if number is signal.SIGHUP else number)
 
 
+_Sockets = dict[int, tuple[object, int | None]]
+"""The address and the inode of each socket, by file descriptor."""
+
+
 class Listener:
     """Detects that the ASGI server is stopping, by watching the server's listening socket.
 
@@ -144,8 +148,13 @@ class Listener:
         # this process, in a different event loop.
         self._connected = asyncio.Event()
         STREAMS.allow()
+        # Also remember the sockets that exist now. The server may close its socket between
+        # accepting the first connection and passing it to us.
+        earlier = _listeners()
         await self._connected.wait()
-        if not self._address or not (found := _listeners(self._address)):
+        if not (address := self._address):
+            return False
+        if not (found := _only_at(address, _listeners()) or _only_at(address, earlier)):
             return False
         # Stop waiting when any descriptor of the socket is closed. With `--fd`, uvicorn closes only
         # its own duplicate.
@@ -155,13 +164,18 @@ class Listener:
         return True
 
 
-def _listeners(address: Sequence[Any]) -> dict[int, int | None]:
-    """Return the file descriptors that listen on an ASGI `server` address, with their inodes."""
+def _listeners() -> _Sockets:
+    """Return the listening sockets of this process."""
     try:
         descriptors = [int(name) for name in os.listdir("/dev/fd")]  # noqa: PTH208
     except OSError:
         return {}
-    return {each: _inode(each) for each in descriptors if _is_at(_listens_at(each), address)}
+    return {each: (name, _inode(each)) for each in descriptors if (name := _listens_at(each))}
+
+
+def _only_at(address: Sequence[Any], sockets: _Sockets) -> dict[int, int | None]:
+    """Return the file descriptors that listen on an ASGI `server` address, with their inodes."""
+    return {each: inode for each, (name, inode) in sockets.items() if _is_at(name, address)}
 
 
 def _listens_at(descriptor: int) -> object:

@@ -78,6 +78,18 @@ async def test_closing_server_socket_ends_event_streams_without_affecting_next_s
         ended.clear()
 
 
+async def test_closing_server_socket_is_detected_just_before_first_request(
+    stack: ExitStack,
+) -> None:
+    server, listener = listening(stack), process.Listener()
+    address = server.getsockname()
+    waiting = asyncio.create_task(listener.end_streams_once_closed())
+    assert not await has_ended(waiting)
+    server.close()
+    listener.note_connection({"server": address})
+    assert await waiting is True
+
+
 async def test_closing_server_socket_is_detected_even_if_descriptor_is_duplicated_or_reused(
     stack: ExitStack,
 ) -> None:

@@ -238,7 +238,7 @@ class Engine:
         self._background.start(self._prepared.recorder.run(self.interface))
 
     async def close_accepted_links(self) -> None:
-        """Close all connections that peers opened to this node."""
+        """Close all connections that peers opened to this node, and ignore new ones."""
         await self._prepared.close_accepted_links()
 
     async def finish(self, *, leave: bool = True) -> None:

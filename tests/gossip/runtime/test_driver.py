@@ -437,6 +437,20 @@ async def test_shutdown_flushes_frames_and_closes_all_connections() -> None:
     await until(lambda: late.closed_with == (1000, "stopping"))
 
 
+async def test_closing_accepted_connections_ignores_new_ones_but_allows_outgoing_ones() -> None:
+    """A peer may reconnect through a web process that exits before the node sends `leave`."""
+    node, incoming, outgoing = ScriptedNode(), MemoryWire(), MemoryWire()
+    async with running(driver := make(node)):
+        await driver.close_accepted_links()
+        driver.opened(incoming)
+        driver.opened(outgoing, dialed="ws://a.example/ws")
+        await until(lambda: any(isinstance(each, LinkOpened) for each in node.events))
+        opened = [each.dialed for each in node.events if isinstance(each, LinkOpened)]
+        assert opened == ["ws://a.example/ws"]
+        assert incoming.closed_with is None
+    assert incoming.closed_with == (1000, "stopping")
+
+
 async def test_connection_opened_during_shutdown_is_closed_and_hidden_from_node() -> None:
     node, late = ScriptedNode(), MemoryWire()
     async with running(driver := make(node)):

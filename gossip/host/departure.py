@@ -78,13 +78,24 @@ async def _wait_for_a_link(engine: Engine) -> None:
                 # connection may pass through another process of the server, which could close it at
                 # any moment.
                 await engine.close_accepted_links()
-            while True:
-                # Sleep before the first check too, because the node may not have noticed yet that
-                # its connections have closed.
-                await asyncio.sleep(0.05)
-                active = await _active(engine)
-                if not active or any(view.linked for view in active):
-                    return
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(REDIAL_WITHIN / 2):
+                        if await _becomes_linked(engine):
+                            return
+                # A firewall may allow connections only from the peer's side.
+                engine.reveal_accepted_links()
+            await _becomes_linked(engine)
+
+
+async def _becomes_linked(engine: Engine) -> bool:
+    """Wait until an active member is connected. Return False if no member is active."""
+    while True:
+        # Sleep before the first check too, because the node may not have noticed yet that its
+        # connections have opened or closed.
+        await asyncio.sleep(0.05)
+        active = await _active(engine)
+        if not active or any(view.linked for view in active):
+            return bool(active)
 
 
 async def _active(engine: Engine) -> list[MemberView]:

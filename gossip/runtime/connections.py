@@ -174,6 +174,12 @@ class LinkConnection:
         self._outbound = Outbound(wire, self._pressure)
         inbox.enlist(self)
 
+    def move_to(self, inbox: Inbox) -> None:
+        """Deliver this connection's events, including the queued ones, to a different inbox."""
+        self._inbox = inbox
+        self.enlisted = False
+        inbox.enlist(self)
+
     def received(self, data: str | bytes) -> bool:
         """Queue one frame for the node; return False if this link's receive queue is full."""
         if self._closed or self._outbound.closing:

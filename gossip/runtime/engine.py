@@ -238,8 +238,12 @@ class Engine:
         self._background.start(self._prepared.recorder.run(self.interface))
 
     async def close_accepted_links(self) -> None:
-        """Close all connections that peers opened to this node, and ignore new ones."""
+        """Close all connections that peers opened to this node, and hide new ones from it."""
         await self._prepared.close_accepted_links()
+
+    def reveal_accepted_links(self) -> None:
+        """Let the node use the connections that `close_accepted_links` has hidden."""
+        self._prepared.reveal_accepted_links()
 
     async def finish(self, *, leave: bool = True) -> None:
         """Leave the cluster and release all resources.

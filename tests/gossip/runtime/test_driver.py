@@ -451,6 +451,16 @@ async def test_closing_accepted_connections_ignores_new_ones_but_allows_outgoing
     assert incoming.closed_with == (1000, "stopping")
 
 
+async def test_revealed_connection_delivers_frames_that_arrived_while_it_was_hidden() -> None:
+    node = ScriptedNode()
+    async with running(driver := make(node)):
+        await driver.close_accepted_links()
+        driver.opened(MemoryWire()).received("join")
+        driver.reveal_accepted_links()
+        await until(lambda: any(isinstance(each, FrameReceived) for each in node.events))
+        assert [type(each) for each in node.events[-2:]] == [LinkOpened, FrameReceived]
+
+
 async def test_connection_opened_during_shutdown_is_closed_and_hidden_from_node() -> None:
     node, late = ScriptedNode(), MemoryWire()
     async with running(driver := make(node)):

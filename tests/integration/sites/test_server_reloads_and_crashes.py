@@ -8,6 +8,7 @@ import json
 import os
 import re
 import signal
+import socket
 import sys
 import threading
 import time
@@ -322,6 +323,22 @@ def test_peer_receives_leave_even_if_relaying_web_process_stops_together_with_no
             eventually(lambda: peer.client.statuses()["site"] == "inactive")
     finally:
         site.kill()
+
+
+def test_peer_behind_firewall_receives_leave_through_another_web_process(tmp_path: Path) -> None:
+    site = Site("uvicorn", "--workers 1", tmp_path)
+    site.server.settings["GOSSIP_PUBLIC_URL"] = "none"
+    other = Program(f"{typed('uvicorn')} --workers 1", tmp_path / "site", site.server.settings)
+    with socket.create_server(("127.0.0.1", 0)) as silent, started(site):
+        site.server.wait_ready()
+        settings = {
+            "GOSSIP_BOOTSTRAP_PEERS": f"ws://localhost:{other.port}/ws",
+            "GOSSIP_PUBLIC_URL": f"ws://127.0.0.1:{silent.getsockname()[1]}/ws",
+        }
+        with other, NodeProcess(free_port(), tmp_path / "peer", settings=settings) as peer:
+            replicate("sale", peer, site)
+            site.server.stop(WITHIN)
+            eventually(lambda: "event=peer_left" in peer.tail())
 
 
 def test_node_stopped_while_connecting_to_bootstrap_peer_still_leaves_cluster(

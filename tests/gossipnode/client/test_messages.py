@@ -1,6 +1,7 @@
 """Tests tags, messages and queries with both clients, against two real nodes."""
 
 from itertools import islice
+from uuid import uuid4
 
 import pytest
 
@@ -121,13 +122,15 @@ def test_listener_fails_over_from_frozen_node_but_sender_does_not_resend_message
 ) -> None:
     frozen, well = cluster
     urls = list(map(url, cluster))
-    moving, witness = connect(urls).listen("frozen"), connect(urls[1]).listen("frozen")
+    # The frozen node sends the first message when it resumes, which may be during the next test.
+    topic = uuid4().hex
+    moving, witness = connect(urls).listen(topic), connect(urls[1]).listen(topic)
     with frozen.paused():
         with pytest.raises(AnswerLost, match="the message may have been sent"):
-            connect(urls, timeout=3).send("frozen", "once")
+            connect(urls, timeout=3).send(topic, "once")
         assert next(moving) == Gap()
-        connect(urls[1]).send("frozen", "next")
-        assert next(moving) == next(witness) == Message(well.client.node_id(), "frozen", "next")
+        connect(urls[1]).send(topic, "next")
+        assert next(moving) == next(witness) == Message(well.client.node_id(), topic, "next")
 
 
 def test_node_crash_makes_listeners_report_gap_and_queries_fail(cluster: Cluster) -> None:

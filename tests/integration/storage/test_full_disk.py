@@ -1,5 +1,6 @@
 """A node on a full file system says so, and reports a recovery only once there is free space."""
 
+import errno
 import json
 import os
 import tempfile
@@ -63,7 +64,12 @@ def on_postgres(disk: Path, tmp_path: Path, postgres_server: Postgres) -> Iterat
 def fill(disk: Path) -> Path:
     """Create a file that takes up all free space, and return it."""
     filler, usage = disk / "filler", os.statvfs(disk)
-    filler.write_bytes(bytes(usage.f_bavail * usage.f_frsize))
+    try:
+        filler.write_bytes(bytes(usage.f_bavail * usage.f_frsize))
+    except OSError as error:
+        # The database may have used some of the space in the meantime.
+        if error.errno != errno.ENOSPC:
+            raise
     return filler
 
 

@@ -66,8 +66,8 @@ class Departure:
 async def _wait_for_a_link(engine: Engine) -> None:
     """Wait up to `REDIAL_WITHIN` seconds for a peer connection on which to send `leave`.
 
-    A site's server closes all incoming WebSockets before the node stops, so the node has to open a
-    new connection.
+    A site's server closes all incoming WebSockets before the node stops, so the node needs a new
+    connection. It tries to open one for half of the time, and then also accepts one from a peer.
     """
     with suppress(TimeoutError):
         async with asyncio.timeout(REDIAL_WITHIN):
@@ -82,7 +82,8 @@ async def _wait_for_a_link(engine: Engine) -> None:
                     async with asyncio.timeout(REDIAL_WITHIN / 2):
                         if await _becomes_linked(engine):
                             return
-                # A firewall may allow connections only from the peer's side.
+                # The node couldn't connect to any peer, so use a connection that a peer has opened.
+                # A firewall may allow connections in only that direction.
                 engine.reveal_accepted_links()
             await _becomes_linked(engine)
 

@@ -70,7 +70,9 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
     def __init__(self, application: Application, endpoints: list[str], **options: Any) -> None:
         self._context = copy_context()
         options |= _link_options()
-        endpoints = [_claimed(_with_backlog(endpoint)) for endpoint in endpoints]
+        endpoints = [_with_backlog(endpoint) for endpoint in endpoints]
+        for endpoint in endpoints:
+            _claim(endpoint)
         super().__init__(application, endpoints, ready_callable=self._guard, **options)
 
     def _guard(self) -> None:
@@ -153,20 +155,19 @@ def _bound_address(port: Any) -> str:
         return bound.getsockname()[0] if bound.family in {socket.AF_INET, socket.AF_INET6} else ""
 
 
-def _claimed(endpoint: str) -> str:
-    """Claim the path of a `unix:` endpoint, and turn off Twisted's lock. Exit if it is in use.
+def _claim(endpoint: str) -> None:
+    """Claim the path of a `unix:` endpoint, and remove Twisted's old lock. Exit if it is in use.
 
     Twisted's lock is a link to a process ID. After a container restarts, a live process often has
-    that ID, so Daphne would never start again. We keep Twisted's lock if we can't use our own.
+    that ID, so Daphne would never start again. Twisted then creates a new lock, without which
+    earlier releases wouldn't replace our socket after a crash.
     """
     if found := re.fullmatch(r"unix:(?:address=)?([^:=\\]+)(:(mode|backlog)=\d+)*", endpoint):
+        # If we can't use our own lock, Twisted's lock decides alone.
         with suppress(OSError):
             if not claim(Path(found[1])):
                 sys.exit(f"gossipnode: Another process is using {found[1]}. Stop it first.")
-            # An old lock would let a server that still trusts it remove our socket.
             Path(f"{found[1]}.lock").unlink(missing_ok=True)
-            return f"{endpoint}:lockfile=0"
-    return endpoint
 
 
 def _with_backlog(endpoint: str) -> str:

@@ -11,6 +11,7 @@ import pytest
 from gossip.utils.unix_sockets import connected_socket
 from tests.support.child_process import BackgroundProcess, checkout_environment, run_command
 from tests.support.ports import free_port
+from tests.support.waiting import eventually
 
 IN_USE = "Another process is using"
 
@@ -63,3 +64,19 @@ def test_daphne_refuses_path_that_another_daphne_has_claimed(path, tmp_path):
         # Without its socket, the first Daphne looks like one that is about to bind.
         path.unlink()
         assert IN_USE in run_command(command, env=environment(), cwd=tmp_path, status=1).stderr
+
+
+@pytest.mark.full
+def test_plain_daphne_replaces_socket_of_killed_node(path, tmp_path):
+    """Releases before 0.12.0 rely on Twisted's lock, as Daphne does without gossipnode."""
+    with BackgroundProcess(daphne("-u", path), env=environment(), cwd=tmp_path) as process:
+        process.wait_for("event=listening")
+        process.kill()
+    assert path.is_socket()
+    (tmp_path / "plain.py").write_text("async def application(scope, receive, send): ...")
+    command = [sys.executable, "-m", "daphne", "-u", str(path), "plain:application"]
+    with (
+        BackgroundProcess(command, env=environment(), cwd=tmp_path),
+        socket.socket(socket.AF_UNIX) as client,
+    ):
+        eventually(lambda: client.connect_ex(str(path)) == 0)

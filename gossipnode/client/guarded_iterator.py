@@ -1,6 +1,7 @@
 """The iterator that `AsyncClient` returns for watches, entries and exports."""
 
 from collections.abc import AsyncGenerator
+from types import AsyncGeneratorType
 from typing import Any, TypeVar
 
 from gossipnode.client.errors import BadRequest
@@ -13,10 +14,20 @@ class GuardedIterator(AsyncGenerator[T, None]):
 
     A cancellation finishes a generator. Without this wrapper, the next read would end the caller's
     loop as if there were no more items.
+
+    Like Django's lazy objects, the wrapper reports the class and the attributes of what it wraps.
+    Libraries such as httpx use `inspect.isasyncgen()` to tell that it can be read only once.
     """
 
     def __init__(self, items: AsyncGenerator[T, None]) -> None:
         self._items, self._was_cancelled = items, False
+
+    @property  # type: ignore[misc] # The property is read-only.
+    def __class__(self) -> type:
+        return AsyncGeneratorType
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(object.__getattribute__(self, "_items"), name)
 
     async def asend(self, value: None) -> T:
         # Import asyncio here, so that programs that use only `Client` start faster.

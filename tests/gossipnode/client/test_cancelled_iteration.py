@@ -1,9 +1,11 @@
 """An iterator of `AsyncClient` raises an error when it is read after a cancelled wait."""
 
 import asyncio
+import inspect
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
+import httpx
 import pytest
 
 from gossipnode.client import AsyncClient, BadRequest
@@ -43,3 +45,21 @@ async def test_watch_supports_async_generator_methods(node):
             await watch.athrow(LookupError())
         assert await anext(watch, "ended") == "ended"
         await watch.aclose()
+
+
+@pytest.mark.parametrize("method", ["watch", "watch_members", "entries", "export"])
+async def test_inspect_recognizes_iterator_as_async_generator(node, method):
+    async with AsyncClient(url(node)) as client:
+        items = getattr(client, method)()
+        assert inspect.isasyncgen(items)
+        assert items.ag_frame is not None
+        await items.aclose()
+        assert items.ag_frame is None
+
+
+async def test_httpx_refuses_to_send_consumed_export_again(node):
+    async with AsyncClient(url(node)) as client:
+        request = httpx.Request("PUT", url(node), content=client.export())
+        assert [line async for line in request.stream]
+        with pytest.raises(httpx.StreamConsumed):
+            await request.aread()

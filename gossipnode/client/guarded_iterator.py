@@ -15,8 +15,8 @@ class GuardedIterator(AsyncGenerator[T, None]):
     A cancellation finishes a generator. Without this wrapper, the next read would end the caller's
     loop as if there were no more items.
 
-    Like Django's lazy objects, the wrapper reports the class and the attributes of what it wraps.
-    Libraries such as httpx use `inspect.isasyncgen()` to tell that it can be read only once.
+    The wrapper reports the generator's class and attributes as its own, so `inspect.isasyncgen()`
+    returns True for it. httpx relies on that check to refuse to send a consumed body again.
     """
 
     def __init__(self, items: AsyncGenerator[T, None]) -> None:
@@ -27,6 +27,7 @@ class GuardedIterator(AsyncGenerator[T, None]):
         return AsyncGeneratorType
 
     def __getattr__(self, name: str) -> Any:
+        # `self._items` would call this method again if it isn't set yet, as during `copy.copy()`.
         return getattr(object.__getattribute__(self, "_items"), name)
 
     async def asend(self, value: None) -> T:

@@ -5,7 +5,8 @@ from itertools import islice
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossip.core.replica.state import PAGE, KeyIndex
+from gossip.core.replica.entries import Entry
+from gossip.core.replica.state import PAGE, KeyIndex, StateMap
 
 LETTERS = "\0ab\ud7ff\ue000\U0010ffff"
 texts = st.text(LETTERS, max_size=3)
@@ -37,19 +38,29 @@ def test_iterator_yields_only_original_keys_while_keys_are_removed_and_appended(
     assert seen == keys
 
 
+class Counted(str):
+    """A key that counts how often keys are compared."""
+
+    __slots__ = ()
+    compared = 0
+
+    def __lt__(self, other: str) -> bool:
+        Counted.compared += 1
+        return str.__lt__(self, other)
+
+
+def test_loading_in_batches_leaves_no_sorting_for_later():
+    state = StateMap()
+    for batch in range(10):
+        state.merge_all([Entry(Counted(f"{key:03}/{batch}"), 1, b"1") for key in range(500)])
+    Counted.compared = 0
+    state.merge(Entry(Counted("new"), 1, b"1"))
+    assert 0 < Counted.compared < 100
+
+
 def test_prefix_lookup_near_end_of_index_needs_few_comparisons() -> None:
-    compared = 0
-
-    class Counted(str):
-        __slots__ = ()
-
-        def __lt__(self, other: str) -> bool:
-            nonlocal compared
-            compared += 1
-            return str.__lt__(self, other)
-
     index = holding([Counted(f"k{number:05}") for number in range(20_000)])
-    compared = 0
+    Counted.compared = 0
     index.add(Counted("a"))
     assert len(list(index.keys("k1999"))) == 10
-    assert 0 < compared < 100
+    assert 0 < Counted.compared < 100

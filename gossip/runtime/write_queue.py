@@ -7,12 +7,16 @@ one is committed, so several batches can wait for replication at the same time.
 
 Large single writes have a queue of their own, and are committed a few at a time. A small write or a
 batch therefore never waits for a whole burst of them.
+
+Writes of the same key keep their order. Each key has a line of the writes that are waiting to be
+submitted, and a write waits until it is first in the lines of all its keys. A write joins all its
+lines at the same moment, so the oldest write is always first in each of them, and can't deadlock.
 """
 
 import asyncio
-from collections import Counter
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
-from contextlib import asynccontextmanager
+from collections import OrderedDict, defaultdict
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import nullcontext
 from itertools import count
 from typing import Final, Generic, TypeVar
 
@@ -43,7 +47,8 @@ LARGE_VALUES_AT_ONCE: Final = 8
 LARGE_WAITING: Final = 100
 """The limit on the total size of pending large batches, as a multiple of the maximum batch size.
 
-Large single writes count too. Further large writes and batches are rejected as `overloaded`.
+Large single writes count too, as do small writes that wait for an earlier write of their key.
+Further writes of these kinds are rejected as `overloaded`.
 """
 SUBMITTED: Final = 128 * 1_048_576
 """The limit in bytes for all writes that were submitted to the node and have no reply yet.
@@ -110,14 +115,15 @@ class WriteQueue:
         self._request_ids = count(1)
         self._large_lock = asyncio.Lock()
         self._large_value_slots = asyncio.Semaphore(LARGE_VALUES_AT_ONCE)
-        self._queued = Counter[str]()
-        """The keys of the writes that hold one of those slots or wait for one."""
-        self._locked = Counter[str]()
-        """The keys of the writes that hold the lock or wait for it."""
+        self._lines = defaultdict[str, OrderedDict[asyncio.Event, None]](OrderedDict)
+        """For each key, the events that wake its waiting writes, oldest first.
+
+        A line is an `OrderedDict`, so that a cancelled write can leave it in constant time.
+        """
         self._commits: dict[RequestId, asyncio.Future[None]] = {}
-        """A future to await the commit of each request that holds the lock or one of the slots."""
+        """A future to await the commit of each request that `_write_in_turn` has submitted."""
         self._large_bytes = 0
-        """The total size in bytes of all pending large batches, as estimated by `_weight`."""
+        """The total size in bytes of the writes in `_write_in_turn`, as estimated by `_weight`."""
         self._open = True
         self.committing: set[RequestId] = set()
         """The pending requests that were passed to the journal, and so may already be on disk."""
@@ -141,11 +147,10 @@ class WriteQueue:
             small = len(writes[0].value or b"") <= SMALL_VALUE
         else:
             small = len(writes) <= SMALL_KEYS and batch_size(writes) <= _LIMITS.value
-        # A write queues behind the earlier writes of its keys, to keep their order.
-        if small and not (_overlap(self._queued, writes) or _overlap(self._locked, writes)):
+        if small and not (self._lines and any(each.key in self._lines for each in writes)):
             reply = await self._replies[self._submit_batch(writes, wanted)]
         else:
-            reply = await self._write_large(writes, wanted, alone=not small and len(writes) > 1)
+            reply = await self._write_in_turn(writes, wanted, small=small)
         return Written(reply.entries, None if copies is None and wanted == 1 else reply.copies)
 
     def committed(self, requests: Iterable[RequestId]) -> None:
@@ -200,30 +205,49 @@ class WriteQueue:
                 reply.set_exception(WriteRefused("stopping", "the node is stopping"))
         self._replies.clear()
 
-    async def _write_large(
-        self, writes: Sequence[KeyWrite | Entry], copies: Copies, *, alone: bool
+    async def _write_in_turn(
+        self, writes: Sequence[KeyWrite | Entry], copies: Copies, *, small: bool
     ) -> Reply:
+        """Submit a write after the earlier writes of its keys, and return the node's reply.
+
+        A large write then also waits for the lock or for a slot, and holds it until its commit.
+        """
         if not self._open or self._large_bytes >= LARGE_WAITING * _LIMITS.batch_bytes:
             raise self._refusal()
-        weight = _weight(writes)
+        weight, keys, turn = _weight(writes), {each.key for each in writes}, asyncio.Event()
+        for key in keys:
+            self._lines[key][turn] = None
         self._large_bytes += weight
+        is_batch = not small and len(writes) > 1
+        gate = nullcontext() if small else self._large_lock if is_batch else self._large_value_slots
         try:
-            if not alone and _overlap(self._locked, writes):
-                # Let the earlier batches of these keys go first.
-                async with _turn(self._large_lock, self._locked, writes):
-                    pass
-            gate = self._large_lock if alone else self._large_value_slots
-            async with _turn(gate, self._locked if alone else self._queued, writes):
-                if alone:
+            for key in keys:
+                while next(iter(self._lines[key])) is not turn:
+                    turn.clear()
+                    await turn.wait()
+            async with gate:
+                if is_batch:
                     await self._let_links_drain(PAUSE * weight / _LIMITS.batch_bytes)
-                    if _overlap(self._queued, writes):
-                        # Let the earlier single writes of these keys go first.
-                        async with self._large_value_slots:
-                            pass
-                reply = await self._commit(self._submit_batch(writes, copies))
+                request = self._submit_batch(writes, copies)
+                self._leave_lines(keys, turn)
+                reply = await self._commit(request)
             return await reply
         finally:
+            self._leave_lines(keys, turn)
             self._large_bytes -= weight
+
+    def _leave_lines(self, keys: set[str], turn: asyncio.Event) -> None:
+        """Remove a write from the lines of its keys, and wake the first write of each line.
+
+        This empties `keys`, so a second call does nothing.
+        """
+        while keys:
+            line = self._lines[key := keys.pop()]
+            del line[turn]
+            if line:
+                next(iter(line)).set()
+            else:
+                del self._lines[key]
 
     async def _commit(self, request: RequestId) -> _PendingReply:
         """Wait until the batch is committed or has a reply, and return the future for its reply."""
@@ -262,30 +286,6 @@ class WriteQueue:
         deadline = loop.time() + within
         while self._open and self._congested() and loop.time() < deadline:  # noqa: ASYNC110  # there is no event to wait for
             await asyncio.sleep(_POLL)
-
-
-@asynccontextmanager
-async def _turn(
-    gate: asyncio.Lock | asyncio.Semaphore, keys: Counter[str], writes: Sequence[KeyWrite | Entry]
-) -> AsyncIterator[None]:
-    """Acquire `gate`, and count the writes in `keys` while they wait for it or hold it."""
-    keys.update(each.key for each in writes)
-    try:
-        async with gate:
-            yield
-    finally:
-        if len(keys) <= len(writes) == keys.total():
-            # Nothing else is counted, which is usual for a batch.
-            keys.clear()
-        else:
-            for each in writes:
-                keys[each.key] -= 1
-                if not keys[each.key]:
-                    keys.pop(each.key)
-
-
-def _overlap(keys: Counter[str], writes: Sequence[KeyWrite | Entry]) -> bool:
-    return bool(keys) and any(each.key in keys for each in writes)
 
 
 def _weight(writes: Sequence[KeyWrite | Entry]) -> int:

@@ -1,13 +1,16 @@
 """Writes overtake large writes that wait for their turn, but not those of the same key."""
 
 import asyncio
+from random import Random
 
 import pytest
 
+from gossip.core.effects import Reply
 from gossip.core.events import KeyWrite
 from gossip.runtime.engine import Engine
-from gossip.runtime.write_queue import LARGE_VALUES_AT_ONCE, SMALL_KEYS, SMALL_VALUE
+from gossip.runtime.write_queue import LARGE_VALUES_AT_ONCE, SMALL_KEYS, SMALL_VALUE, WriteQueue
 from tests.support.runtime_fakes import EmptyPast, memory_components
+from tests.support.waiting import until
 
 
 @pytest.mark.parametrize(
@@ -46,3 +49,104 @@ async def test_single_write_replaces_earlier_batch_that_is_still_queued(size):
         assert [(await node.get(key)).value for key in ("d0", "d1")] == [value, b"0"]
     finally:
         await engine.finish()
+
+
+def batch_of(name, *keys):
+    """Return a large batch that has these keys, and others that start with `name`."""
+    others = (f"{name}/{at}" for at in range(SMALL_KEYS + 1))
+    return [KeyWrite(key, b"1") for key in (*keys, *others)]
+
+
+class Writers:
+    """Callers of a write queue, whose node replies only when the test tells it to."""
+
+    def __init__(self):
+        self.submitted = []
+        self.queue = WriteQueue(self.submitted.append, lambda _: None, lambda: False, 20_000)
+        self._tasks = []
+        self._replies = 0
+
+    def start(self, writes):
+        self._tasks.append(asyncio.create_task(self.queue.write(writes)))
+        return self._tasks[-1]
+
+    def reply(self):
+        """Reply to all the writes that have been submitted so far."""
+        for event in self.submitted[self._replies :]:
+            self.queue.reply(Reply(event.request))
+        self._replies = len(self.submitted)
+
+    def has_submitted(self, writes):
+        return any(event.writes[0] is writes[0] for event in self.submitted)
+
+    async def finish(self):
+        await until(lambda: self.reply() or all(task.done() for task in self._tasks))
+        return await asyncio.gather(*self._tasks, return_exceptions=True)
+
+
+@pytest.fixture
+async def writers():
+    """Writers of a queue in which an unrelated batch holds the lock."""
+    writers = Writers()
+    writers.start(batch_of("first"))
+    await until(lambda: writers.submitted)
+    yield writers
+    await writers.finish()
+    assert not writers.queue._lines
+
+
+async def test_small_writes_stop_waiting_once_batch_of_their_key_is_submitted(writers):
+    writers.start(batch := batch_of("own", "hot"))
+    for name in "abc":
+        writers.start(batch_of(name))
+    writers.start(earlier := [KeyWrite("hot", b"2")])
+    writers.reply()
+    await until(lambda: writers.has_submitted(batch))
+    writers.start(later := [KeyWrite("hot", b"3")])
+    await until(lambda: writers.has_submitted(later))
+    assert [list(event.writes) for event in writers.submitted[1:]] == [batch, earlier, later]
+
+
+async def test_cancelled_batch_lets_next_write_of_its_key_continue(writers):
+    cancelled = writers.start(batch := batch_of("own", "hot"))
+    writers.start(small := [KeyWrite("hot", b"2")])
+    await asyncio.sleep(0)
+    assert not writers.has_submitted(small)
+    cancelled.cancel()
+    await until(lambda: writers.has_submitted(small))
+    await writers.finish()
+    assert not writers.has_submitted(batch)
+
+
+async def test_ten_thousand_writes_behind_batch_keep_their_order(writers):
+    writers.start(batch_of("own", "hot"))
+    values = [b"%d" % number for number in range(10_000)]
+    for value in values:
+        writers.start([KeyWrite("hot", value)])
+    await asyncio.sleep(0)
+    assert len(writers.submitted) == 1
+    outcomes = await writers.finish()
+    assert [each for each in outcomes if isinstance(each, BaseException)] == []
+    assert [event.writes[0].value for event in writers.submitted[2:]] == values
+
+
+@pytest.mark.parametrize("seed", range(10))
+async def test_writes_of_each_key_keep_their_order_despite_cancellations(writers, seed):
+    rng, tasks = Random(seed), {}
+    for number in range(1, 200):
+        keys = rng.sample("abcdef", rng.choice((1, 1, 2, 3)))
+        padding = rng.choice((0, 0, SMALL_VALUE))
+        writes = [KeyWrite(key, b"%d" % number + b" " * padding) for key in keys]
+        tasks[number] = writers.start(writes + (batch_of(number) if rng.random() < 0.2 else []))
+        if rng.random() < 0.3:
+            tasks.pop(rng.choice(list(tasks))).cancel()
+        if rng.random() < 0.1:
+            writers.reply()
+        if rng.random() < 0.5:
+            await asyncio.sleep(0)
+    await writers.finish()
+    assert [task.result().result for task in tasks.values()] == [()] * len(tasks)
+    writes = [write for event in writers.submitted for write in event.writes]
+    for key in "abcdef":
+        numbers = [int(write.value) for write in writes if write.key == key]
+        assert numbers == sorted(numbers)

@@ -138,7 +138,10 @@ def sqlite_in(data_dir: Path) -> dict[str, Any]:
             # With `synchronous=FULL`, a commit survives a power failure. macOS also needs
             # `fullfsync` for that, which flushes the drive's cache. Other systems ignore it.
             "init_command": "PRAGMA fullfsync=ON; PRAGMA checkpoint_fullfsync=ON;"
-            " PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL;",
+            " PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL;"
+            # The write-ahead log grows while another program keeps a read open. Shrink it to 8 MiB
+            # afterwards. That is twice its usual size, so ordinary writes rarely truncate it.
+            " PRAGMA journal_size_limit=8388608;",
             # Acquire the write lock when a transaction begins. Otherwise, a transaction that reads
             # and then writes would fail instead of waiting for a concurrent writer.
             "transaction_mode": "IMMEDIATE",

@@ -33,6 +33,7 @@ def idle(never_idle, monkeypatch: pytest.MonkeyPatch):
     """Return a function that waits until the journal has completed an idle poll."""
     polls = []
     monkeypatch.setattr(module, "POLL_INTERVAL", 0.01)
+    monkeypatch.setattr(module, "CHECKPOINT_AFTER_IDLE", 0, raising=False)
     monkeypatch.setattr(module, "HANG_POLLS", 100_000)
     monkeypatch.setattr(module, "is_lost", lambda file: polls.append(file) or is_lost(file))
 
@@ -78,6 +79,33 @@ async def test_idle_journal_checkpoints_entries_but_not_members(alias, file, idl
         await until(lambda: journal.backlog == 0)
         await idle()
         assert file.read_bytes() == before
+
+
+async def test_short_pause_between_writes_runs_no_checkpoint(alias, file, idle, monkeypatch):
+    monkeypatch.setattr(module, "CHECKPOINT_AFTER_IDLE", 3_600, raising=False)
+    async with running(alias) as (journal, answers):
+        journal.commit(RequestId(1), Entry("written/key", 1, b"1"))
+        await answers.wait(1)
+        await idle()
+        assert b"written/key" not in file.read_bytes()
+
+
+async def test_write_ahead_log_shrinks_after_long_read_ends(alias, file):
+    log = file.with_name(f"{file.name}-wal")
+    async with running(alias) as (journal, answers):
+
+        async def commit(numbers):
+            for number in numbers:
+                journal.commit(RequestId(number), large("k", number))
+                await answers.wait(number)
+
+        with closing(sqlite3.connect(file, isolation_level=None)) as reader:
+            reader.execute("BEGIN")
+            reader.execute("SELECT * FROM gossip_node").fetchall()
+            await commit(range(1, 17))
+            assert log.stat().st_size > 3 * SIZE
+        await commit(range(17, 20))
+        assert log.stat().st_size <= 8 * 2**20
 
 
 async def test_idle_checkpoint_waits_for_reader_without_writing(alias, file, idle) -> None:

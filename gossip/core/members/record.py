@@ -30,6 +30,13 @@ only up to 31 nodes."""
 EAGER = "eager1"
 """The capability of nodes that choose the connections on which they receive forwarded entries."""
 
+CACHED_RECORDS = 4_096
+"""How many decoded records, and how many decoded member rows, a process caches.
+
+Every change of a tag adds a record, so the caches fill up with outdated ones. They must still hold
+the members of a large cluster and the `Limits.gone` rows that `UnlistedRows.absent` reads in one
+pass. Otherwise, each such pass would verify all their signatures again.
+"""
 SIGNATURE = 88
 """The length of the Base64 signature that precedes a record, in characters."""
 LEGACY_DIGITS, MOST_LEGACY = 8, 64
@@ -156,7 +163,7 @@ def is_signed(text: bytes, signature: bytes, node_key: str) -> bool:
     return True
 
 
-@lru_cache(maxsize=32_768)
+@lru_cache(maxsize=CACHED_RECORDS)
 def unseal(sealed: str) -> PeerRecord:
     """Verify and decode a signed record. Raises `EntryFault` if the signature or a field is bad.
 

@@ -6,6 +6,8 @@ import pytest
 
 from gossip.core.effects import NoticeKind, StorePeer
 from gossip.core.events import DialFailed, Started
+from gossip.core.limits import Limits
+from gossip.core.members.member import read_row, record_of
 from gossip.core.members.record import SIGNATURE, unseal
 from gossip.core.replica.entries import Entry
 from tests.support.core_harness import Subject, dials, forgotten, notices
@@ -356,3 +358,19 @@ def test_member_with_wrong_clock_is_listed_as_active(days: int) -> None:
     subject.lose(2)
     subject.joined(3, "x", incarnation=WALL + days * DAY + 1)
     assert subject.statuses()["x"] == "active"
+
+
+# Caches of decoded rows
+
+
+def test_second_pass_over_departed_and_listed_members_verifies_no_signature():
+    rows = [row(later("x", by)) for by in range(Limits().gone + 1_000)]
+    records = list(map(record_of, rows))
+    verified = unseal.cache_info().misses
+    assert list(map(record_of, rows)) == records
+    assert unseal.cache_info().misses == verified
+
+
+@pytest.mark.parametrize("cached", [read_row, unseal])
+def test_cache_keeps_only_few_thousand_outdated_records(cached):
+    assert cached.cache_info().maxsize < 5_000

@@ -569,6 +569,11 @@ class NodeSettings:
         )
 
     @property
+    def redis_passwords(self) -> tuple[str, ...]:
+        """The passwords in `redis_url`, which must be removed from any text that is logged."""
+        return parse_redis_url(self.redis_url).passwords if self.redis_url else ()
+
+    @property
     def published_prefixes(self) -> tuple[str, ...]:
         """The key prefixes whose changes are published on the channel layer. May be empty."""
         if self.layer_prefixes is None or self.offline:

@@ -128,7 +128,7 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: s
     redis = await node.held.enter_async_context(open_redis(url))
     layer = await node.held.enter_async_context(open_layer(settings))
     for work in (
-        announcements.listen(layer, node.client.reconnect_now, settings.redis_address),
+        announcements.listen(layer, node.client.reconnect_now, settings),
         snapshot_cache.poll_snapshots(settings, node),
         check.retry_unchecked(),
     ):

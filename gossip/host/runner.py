@@ -461,9 +461,7 @@ class Runner:
                 registry.unregister(self._remote)
             await engine.begin(development=self._role is Role.DEVELOPMENT)
             if any(self._published):
-                # A site's channel layer may use another server than its node.
-                redis = "" if self._settings.embedded else self._settings.redis_address
-                publishing.start(publisher.publish_shared(*self._published, redis))
+                publishing.start(publisher.publish_shared(*self._published))
             self._backoff = MIN_BACKOFF
             self._admit_requests()
             reporting = Tasks()

@@ -21,6 +21,7 @@ from typing import Any, Final
 
 from channels.exceptions import InvalidChannelLayerError
 from channels.layers import InMemoryChannelLayer, get_channel_layer
+from django.conf import settings
 
 from gossip import services
 from gossip.core.errors import GossipError
@@ -35,7 +36,7 @@ from gossip.layer.groups import (
 )
 from gossip.services import Subscription, WatchEnded
 from gossip.utils.log import Outage, get_logger
-from gossip.utils.redis_errors import RedisOutage
+from gossip.utils.redis_errors import explain, library_text
 
 PAUSE: Final = 0.025
 """The minimum pause between batches of changes, in seconds.
@@ -57,13 +58,10 @@ RETRY: Final = 1.0
 _log = get_logger()
 
 
-async def publish_shared(
-    prefixes: tuple[str, ...], topics: tuple[str, ...] = (), redis: str = ""
-) -> None:
+async def publish_shared(prefixes: tuple[str, ...], topics: tuple[str, ...] = ()) -> None:
     """Publish until cancelled, if the channel layer is shared between processes, as with Redis.
 
-    Run this only in the process that runs the engine. `redis` is the address of the node's Redis,
-    if the layer uses that server.
+    Run this only in the process that runs the engine.
     """
     try:
         layer = get_channel_layer()
@@ -77,7 +75,7 @@ async def publish_shared(
             " to consumers. Add a 'default' entry to CHANNEL_LAYERS.",
         )
     elif not isinstance(layer, InMemoryChannelLayer):
-        await publish(layer, prefixes, topics, redis)
+        await publish(layer, prefixes, topics)
 
 
 async def publish_in_memory(prefixes: tuple[str, ...], topics: tuple[str, ...] = ()) -> None:
@@ -92,9 +90,7 @@ async def publish_in_memory(prefixes: tuple[str, ...], topics: tuple[str, ...] =
         await publish(layer, prefixes, topics)
 
 
-async def publish(
-    layer: Any, prefixes: tuple[str, ...], topics: tuple[str, ...] = (), redis: str = ""
-) -> None:
+async def publish(layer: Any, prefixes: tuple[str, ...], topics: tuple[str, ...] = ()) -> None:
     """Publish to the node's groups on `layer` until cancelled.
 
     If `prefixes` isn't empty, this publishes member changes, and changes to keys that start with
@@ -108,7 +104,7 @@ async def publish(
     def wanted_message(item: Item) -> bool:
         return item.key is None or item.key.startswith(topics)
 
-    outage = RedisOutage("publishing", redis, in_worker=True)
+    outage = Outage("publishing")
     async with asyncio.TaskGroup() as tasks:
         if prefixes:
             watch = partial(services.watch, prefix=_single_prefix(prefixes), internal=True)
@@ -186,7 +182,8 @@ class _Group:
             async with asyncio.timeout(SEND_WITHIN):
                 await self._layer.group_send(self._name, message)
         except Exception as error:  # noqa: BLE001  # exception types vary by layer
-            self._outage.begin(error)
+            text = library_text(error, settings.GOSSIP.redis_passwords)
+            self._outage.begin(explain(error, quote=False)[0], error=text)
             return False
         finally:
             _raise_if_cancelled()

@@ -88,9 +88,14 @@ async def take(node: NodeInterface, members: EncodedMembers | None = None) -> di
     return plain if members is None else plain | {"members": members}
 
 
+def is_foreign(plain: object) -> bool:
+    """Return True if this is a snapshot that another release has written."""
+    return isinstance(plain, dict) and plain.get("release") != __version__
+
+
 def parse(plain: object) -> ClusterSnapshot:
     """Validate and convert the result of `take`. Raises `ValueError` or `RecursionError`."""
-    if not isinstance(plain, dict) or plain.get("release") != __version__:
+    if is_foreign(plain):
         raise ValueError(
             f"The cluster snapshot in Redis wasn't written by gossipnode {__version__}, so it is"
             " ignored. Run the same version in all processes of this node."

@@ -3,8 +3,8 @@
 Each event is one line, with the local time, the level and a sentence. `gossip.runtime.logs` chooses
 between this format and logfmt.
 
-Unlike logfmt, this format shows a trouble only once. It leaves out an event whose field `caused_by`
-names another event, and shows an outage of Redis once however many parts of the node notice it.
+Unlike logfmt, this format leaves out an event whose field `caused_by` names another event. It also
+leaves out a line about Redis if another part of the node has just logged exactly the same text.
 """
 
 import logging
@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime, tzinfo
 from pathlib import Path
+from time import monotonic
 from typing import Final
 from zoneinfo import ZoneInfo
 
@@ -23,6 +24,8 @@ from gossip.utils.stderr import STDERR
 
 MAX_NAMES: Final = 2_000
 """The number of members whose names are remembered, which is twice the size of a full cluster."""
+REPEAT_AFTER: Final = 30.0
+"""Seconds after which a line about Redis is shown again, even if its text is the same."""
 _ONLY_FOR_DEBUGGING: Final = {
     "node",
     "database",
@@ -31,8 +34,6 @@ _ONLY_FOR_DEBUGGING: Final = {
     "lease_taken",
 }
 """Routine startup events, which are shown only at the level `debug`."""
-_POLLING: Final = {"lease", "view"}
-"""The parts that use Redis regularly, and therefore notice when an outage ends."""
 _DIM: Final = "2"
 _COLORS: Final = {"INFO": "32", "WARNING": "33", "ERROR": "1;31", "CRITICAL": "1;31"}
 
@@ -49,11 +50,10 @@ class ConsoleHandler(logging.Handler):
         self._zone = _local_zone()
         self._names: dict[object, str] = {}
         """The names of members by their IDs. Some events have only the ID of a member."""
-        self._without_redis: dict[str, bool] = {}
-        """Whether each part that has lost Redis, such as `lease`, still can't use it.
-
-        A part stays listed after it recovers, because two users of Redis can have the same name.
-        """
+        self._last_report, self._reported_at = "", 0.0
+        """The last line about Redis that was shown, and the monotonic time at which it was."""
+        self._reporters: set[str] = set()
+        """The events that have had the text of `_last_report` since then, including the first."""
         self.shown: set[str] = set()
         """The events that were shown since `gossip.host.status_messages` last replaced this set."""
         STDERR.describe_dropped = self._describe_dropped
@@ -63,15 +63,9 @@ class ConsoleHandler(logging.Handler):
         try:
             fields = getattr(record, NAME, {})
             event, text = fields.get("event", ""), self.format(record)
-            part, _, change = event.rpartition("_")
             is_news = event not in _ONLY_FOR_DEBUGGING and "caused_by" not in fields
-            if change == "failing" and "redis" in fields:
-                is_news = self._begins_outage(part)
-            elif change == "failing":
-                self._without_redis.pop(part, None)
-            elif change == "recovered" and part in self._without_redis:
-                is_news = self._ends_outage(part)
-                text = self._line("INFO", "Redis works again.")
+            if "redis" in fields:
+                is_news = self._is_first_report(event, describe(fields))
             if event == "listening":
                 # A browser can't open the address that stands for all interfaces.
                 link = describe(fields).replace("//0.0.0.0:", "//127.0.0.1:")
@@ -105,26 +99,13 @@ class ConsoleHandler(logging.Handler):
         if logging.getLogger(NAME).isEnabledFor(level):
             STDERR.write_escaped(f"{self._line(logging.getLevelName(level), text, label)}\n")
 
-    def _begins_outage(self, part: str) -> bool:
-        """Record that a part has lost Redis, and return True if it is the first to notice."""
-        shows_recoveries = logging.getLogger(NAME).isEnabledFor(logging.INFO)
-        if part in _POLLING and part in self._without_redis and not shows_recoveries:
-            # Forget the previous outage. At this log level, we don't receive the events that report
-            # a recovery, but a part reports each outage only once, so this must be a new one.
-            self._without_redis.clear()
-        is_first = not any(self._without_redis.values())
-        self._without_redis[part] = True
-        return is_first
-
-    def _ends_outage(self, part: str) -> bool:
-        """Record that a part can use Redis again, and return True if that ends the outage."""
-        was_failing, self._without_redis[part] = self._without_redis[part], False
-        if part in _POLLING and not self._without_redis.get("lease"):
-            # Mark all parts as recovered, because a part that is idle or has been stopped never
-            # reports its recovery. Don't do so while the lease is failing, because Redis may allow
-            # reads while it still rejects writes.
-            self._without_redis = dict.fromkeys(self._without_redis, False)
-        return was_failing and not any(self._without_redis.values())
+    def _is_first_report(self, event: str, text: str) -> bool:
+        """Return False if another part of this process has just said the same about Redis."""
+        is_recent = monotonic() - self._reported_at < REPEAT_AFTER
+        if text != self._last_report or event in self._reporters or not is_recent:
+            self._last_report, self._reported_at, self._reporters = text, monotonic(), set()
+        self._reporters.add(event)
+        return len(self._reporters) == 1
 
     def _line(self, level: str, text: str, label: str = "") -> str:
         parts = [

@@ -76,11 +76,8 @@ SENTENCES: Final = {
         " layer's server."
     ),
     "publishing_recovered": "Changes are being published on the channel layer again.",
-    "view_failing": (
-        "Can't read the summary of the cluster that the worker saved in Redis. {detail} Run the"
-        " same release in all processes."
-    ),
-    "view_recovered": "The summary of the cluster in Redis can be used again.",
+    "view_failing": "Can't use the cached status of the cluster. {detail}",
+    "view_recovered": "The cached status of the cluster can be used again.",
     # Storage
     "row_damaged": "Key {key}: {detail}",
     "journal_failing": "{detail}",
@@ -122,8 +119,10 @@ def describe(fields: Mapping[str, object]) -> str:
     result isn't escaped, and may contain text from a peer.
     """
     event, detail = str(fields["event"]), _as_sentence(fields.get("detail", ""))
-    # An outage of the node's Redis reads the same, whichever part of the node has noticed it.
-    template = "" if "redis" in fields else SENTENCES.get(event, "")
+    if "redis" in fields:
+        # An outage of the node's Redis reads the same, whichever part of the node has noticed it.
+        return detail
+    template = SENTENCES.get(event, "")
     if template and placeholders(template) <= {"detail", *fields}:
         # After a colon, the detail isn't a sentence of its own.
         whole = {} if ": {detail}" in template and detail else {"detail": detail}

@@ -70,7 +70,8 @@ def _emit(level: int, event: str, /, exc_info: Any, **fields: object) -> None:
         depth = next((at for at, (frame, _) in stack if frame.f_globals is not globals()), 1)
         extra = {NAME: fields}
         # Without any handler, Python prints the bare message, so give a person a sentence.
-        is_for_person = not logger.hasHandlers() and sys.stderr and sys.stderr.isatty()
+        # Don't rely on `isatty`, because a program may replace `sys.stderr` with any writer.
+        is_for_person = not logger.hasHandlers() and getattr(sys.stderr, "isatty", bool)()
         text = in_line(describe(fields)) if is_for_person else logfmt(fields)
         logger.log(level, text, exc_info=exc_info or None, extra=extra, stacklevel=depth)
 
@@ -99,7 +100,7 @@ class Outage:
         self._name = name
         self.lasts = False
 
-    def begin(self, error: object, **fields: object) -> None:
+    def begin(self, error: object, /, **fields: object) -> None:
         """Record a failure, and log it if it is the first of this outage."""
         if not self.lasts:
             self.lasts = True
@@ -107,8 +108,8 @@ class Outage:
                 f"{self._name}_failing", detail=str(error) or type(error).__name__, **fields
             )
 
-    def end(self) -> None:
+    def end(self, **fields: object) -> None:
         """Record a success, and log the recovery if there was an outage."""
         if self.lasts:
             self.lasts = False
-            _log.info(f"{self._name}_recovered")
+            _log.info(f"{self._name}_recovered", **fields)

@@ -1,14 +1,19 @@
 """Puts the errors of the Redis client into words, so that all users of Redis report them alike."""
 
 import re
+from collections.abc import Iterable
 from typing import Final
 
-from gossip.utils.log import Outage
+from gossip.utils.redaction import HIDDEN
+
+MAX_ERROR_LENGTH: Final = 300
+"""The number of characters of the library's error text that are logged."""
 
 _START: Final = "Start Redis, or correct GOSSIP_REDIS_URL."
 _LOGIN: Final = "Correct the user name and password in GOSSIP_REDIS_URL."
 _CAUSES: Final = {
-    "Error 111|refused|Connect call failed": ("connection refused", _START),
+    "Error 111|Errno 111|refused": ("connection refused", _START),
+    "Err(or|no) 1(01|13)": ("no route to its machine", "Check the network and GOSSIP_REDIS_URL."),
     "No such file": ("its socket doesn't exist", _START),
     "Error -|nodename": ("unknown host name", "Correct GOSSIP_REDIS_URL."),
     "invalid (username-)?password|WRONGPASS|without any password": ("wrong password", _LOGIN),
@@ -29,36 +34,33 @@ _CAUSES: Final = {
 """Maps a regular expression for an error's type and text to its cause and its likeliest remedy."""
 
 
-def explain(error: BaseException) -> tuple[str, str]:
-    """Return the cause of a Redis error, which contains no address, and a remedy."""
-    if hasattr(error, "caused_by"):
-        # This is our own `RedisUnavailable`, which wraps the library's error.
-        error = error.__cause__ or error
+def explain(error: BaseException, *, quote: bool = True) -> tuple[str, str]:
+    """Return the cause of a Redis error, which contains no address, and a remedy.
+
+    The cause of an unknown error is the start of its text or, if `quote` is false, its type.
+    """
+    error = _original(error)
     text = f"{type(error).__name__}: {error}"
     found = (words for pattern, words in _CAUSES.items() if re.search(pattern, text))
-    return next(found, (str(error)[:100].rstrip("."), "Check the log of Redis."))
+    unknown = str(error)[:100].rstrip(".") if quote else type(error).__name__
+    return next(found, (unknown, "Check the log of Redis."))
 
 
-class RedisOutage(Outage):
-    """An outage of the node's Redis. A terminal shows overlapping outages as one.
+def library_text(error: BaseException, passwords: Iterable[str]) -> str:
+    """Return the library's own text of an error, shortened and without these passwords.
 
-    If `address` is empty, the server isn't the node's Redis, and this is an ordinary `Outage`. So
-    is a failure that is passed as a string instead of an exception.
+    Some versions of redis-py list all the options of a connection in `MasterNotFoundError`.
     """
+    error = _original(error)
+    text = f"{type(error).__name__}: {error}".removesuffix(": ")
+    # Replace the longest first, because one password may contain another.
+    forms = {form for each in passwords for form in (each, repr(each)[1:-1])}
+    for form in sorted(forms, key=len, reverse=True):
+        text = text.replace(form, HIDDEN)
+    # A site's own channel layer may have a password that the node doesn't know.
+    return re.sub(r"password=[^,)]+", f"password={HIDDEN}", text)[:MAX_ERROR_LENGTH]
 
-    def __init__(self, name: str, address: str, *, in_worker: bool = False) -> None:
-        super().__init__(name)
-        self._address = address
-        self.in_worker = in_worker
 
-    def begin(self, error: object, **fields: object) -> None:
-        if self._address and isinstance(error, Exception):
-            cause, remedy = explain(error)
-            effect = (
-                "Reads and writes still work, but no standby can take over."
-                if self.in_worker
-                else "Writes fail unless a worker is already running."
-            )
-            error = f"Can't use Redis at {self._address} ({cause}). {effect} {remedy}"
-            fields["redis"] = self._address
-        super().begin(error, **fields)
+def _original(error: BaseException) -> BaseException:
+    """Return the library's error, if `error` is our `RedisUnavailable` that wraps it."""
+    return (error.__cause__ or error) if hasattr(error, "caused_by") else error

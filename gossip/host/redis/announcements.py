@@ -12,7 +12,8 @@ from typing import Final
 from channels_redis.pubsub import RedisPubSubChannelLayer
 from redis.exceptions import RedisError
 
-from gossip.utils.redis_errors import RedisOutage
+from gossip.conf import NodeSettings
+from gossip.host.redis.outage import RedisOutage
 
 GROUP: Final = "processes"
 NOBODY: Final = "processes.probe"
@@ -31,10 +32,10 @@ async def announce(layer: RedisPubSubChannelLayer) -> None:
 
 
 async def listen(
-    layer: RedisPubSubChannelLayer, on_announcement: Callable[[], None], address: str = ""
+    layer: RedisPubSubChannelLayer, on_announcement: Callable[[], None], settings: NodeSettings
 ) -> None:
-    """Call `on_announcement` after each announcement, until cancelled. `address` is for the log."""
-    channel = await _join(layer, RedisOutage("layer", address))
+    """Call `on_announcement` after each announcement, until cancelled."""
+    channel = await _join(layer, RedisOutage("layer", settings))
     try:
         # After the first subscription, the channel layer reconnects automatically.
         while True:
@@ -59,8 +60,8 @@ async def _join(layer: RedisPubSubChannelLayer, outage: RedisOutage) -> str:
                 channel = await layer.new_channel()
             await layer.group_add(GROUP, channel)
         except (RedisError, OSError) as error:
-            outage.begin(error)
+            outage.fail(error)
             await asyncio.sleep(RETRY)
         else:
-            outage.end()
+            outage.recover()
             return channel

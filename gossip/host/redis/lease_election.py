@@ -30,6 +30,7 @@ from gossip.host.redis.backends import open_layer
 from gossip.host.redis.client import RedisUnavailable, RedisUnfit, open_redis
 from gossip.host.redis.lease import Lease, worker_address
 from gossip.host.redis.lease_guard import LeaseGuard
+from gossip.host.redis.outage import RedisOutage
 from gossip.host.redis.store_check import Match
 from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.server import Address, RpcServer, serve_locally
@@ -41,7 +42,6 @@ from gossip.stores.identity import resolve
 from gossip.stores.lock import EngineLock
 from gossip.stores.rows import stored_epoch
 from gossip.utils.log import get_logger
-from gossip.utils.redis_errors import RedisOutage
 
 STANDBY_TIMEOUT_TERMS: Final = 2
 """A standby counts as lost once it has been missing from Redis for this many lease terms.
@@ -103,7 +103,7 @@ class LeaseElection:
             term=settings.lease_term / 1000,
             web=web,
         )
-        self._outage = RedisOutage("lease", settings.redis_address)
+        self._outage = RedisOutage("lease", settings)
         self.why_lost = (
             "Another process runs this node. This process is its standby, and takes over if it"
             " stops."
@@ -136,7 +136,7 @@ class LeaseElection:
         except RedisUnfit as error:
             raise ConfigurationError(str(error)) from error
         except RedisUnavailable as error:
-            self._outage.begin(error)
+            self._outage.fail(error)
             self.why_lost = "This process is a standby worker, and waits for Redis."
             return False
         if won:
@@ -146,7 +146,7 @@ class LeaseElection:
     async def wait_won(self) -> None:
         changed = asyncio.Event()
         listening = asyncio.create_task(
-            announcements.listen(self._layer, changed.set, self._settings.redis_address)
+            announcements.listen(self._layer, changed.set, self._settings)
         )
         checked = False
         try:
@@ -197,9 +197,9 @@ class LeaseElection:
         try:
             ours = await attempt
         except RedisUnavailable as error:
-            self._outage.begin(error)
+            self._outage.fail(error)
             return False
-        self._outage.end()
+        self._outage.recover()
         return ours
 
     @asynccontextmanager

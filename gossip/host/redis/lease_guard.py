@@ -21,9 +21,9 @@ from typing import Any, Final
 from gossip.core.errors import Unavailable
 from gossip.host.redis.client import RedisUnavailable
 from gossip.host.redis.lease import Lease
+from gossip.host.redis.outage import RedisOutage
 from gossip.runtime.interfaces import TakenOver
 from gossip.runtime.tasks import cancel
-from gossip.utils.log import Outage
 
 RENEWALS: Final = 6
 """How many times the lease is renewed per term."""
@@ -47,7 +47,7 @@ class LeaseGuard:
         lease: Lease,
         epoch: int,
         *,
-        outage: Outage,
+        outage: RedisOutage,
         epoch_holds: Callable[[], Awaitable[bool]],
         announce: Callable[[], Awaitable[None]],
         clock: Callable[[], float] = monotonic,
@@ -129,10 +129,10 @@ class LeaseGuard:
         try:
             self._note(started, ours=await self._lease.renew(self.address, self.epoch))
         except RedisUnavailable as error:
-            self._outage.begin(error)
+            self._outage.fail(error)
             await asyncio.shield(self._start_check(self._check_epoch))
         else:
-            self._outage.end()
+            self._outage.recover()
 
     async def _check_epoch(self) -> None:
         started = self._clock()

@@ -17,12 +17,13 @@ from gossip.conf import NodeSettings
 from gossip.core.health import Problem
 from gossip.core.stats import Overview
 from gossip.host.redis.backends import node_cache
+from gossip.host.redis.outage import RedisOutage
 from gossip.rpc import snapshot
 from gossip.rpc.remote import RemoteNode
 from gossip.runtime import registry
 from gossip.runtime.engine import Engine
 from gossip.runtime.tasks import cancel, in_thread, report_failure
-from gossip.utils.redis_errors import RedisOutage
+from gossip.utils.log import Outage
 
 KEY: Final = "view"
 """The cache key that holds the whole snapshot, so that each read and write is atomic."""
@@ -118,10 +119,9 @@ async def poll_snapshots(settings: NodeSettings, node: RemoteNode) -> None:
     """Copy the cached snapshot to `node` whenever no worker is connected. Runs until cancelled."""
     cache = _Cache(settings)
     while True:
-        # Keep reading during an outage of Redis, to notice when it ends.
-        if (cache.outage.lasts or not node.client.connected) and (
-            found := await cache.read()
-        ) is not None:
+        # Keep reading after an error, to notice when it ends. Also keep reading a snapshot of
+        # another release, to notice whether its worker is still running.
+        if (cache.is_unreadable or not node.client.connected) and (found := await cache.read()):
             node.keep_snapshot(found)
         await asyncio.sleep(POLL_INTERVAL)
 
@@ -132,8 +132,15 @@ class _Cache:
     def __init__(self, settings: NodeSettings, *, in_worker: bool = False) -> None:
         self._settings = settings
         self._backend: BaseCache | None = None
-        self.outage = RedisOutage("view", settings.redis_address, in_worker=in_worker)
+        self._outage = RedisOutage("view", settings, in_worker=in_worker)
+        self._unusable = Outage("view")
+        """Reports errors that don't come from Redis, such as a snapshot that can't be decoded."""
         self._plain: object = None
+
+    @property
+    def is_unreadable(self) -> bool:
+        """Whether the last read failed, or found a snapshot of another release."""
+        return self._outage.lasts or self._unusable.lasts or snapshot.is_foreign(self._plain)
 
     async def write(self, plain: object) -> bool:
         """Store a snapshot, and return whether that worked."""
@@ -148,7 +155,10 @@ class _Cache:
 
         def get(backend: BaseCache) -> None:
             if (plain := backend.get(KEY)) is not None and plain != self._plain:
-                found.append(snapshot.parse(plain))
+                # After an upgrade, Redis still has the last snapshot of the stopped worker. Report
+                # another release only if it writes a new snapshot, which shows that it is running.
+                if self._plain is not None or not snapshot.is_foreign(plain):
+                    found.append(snapshot.parse(plain))
                 self._plain = plain
 
         await self._use(get)
@@ -166,8 +176,12 @@ class _Cache:
         except Exception as error:  # noqa: BLE001  # Django's caches have no common exception
             # Reconnect next time, because the server may have become a replica.
             self._backend = None
-            # A `ValueError` means that Redis works, but has a snapshot that we can't decode.
-            self.outage.begin(str(error)[:200] if isinstance(error, ValueError) else error)
+            if isinstance(error, ValueError | RecursionError) or not self._settings.redis_url:
+                self._outage.recover()
+                self._unusable.begin(str(error)[:200])
+            else:
+                self._outage.fail(error)
             return False
-        self.outage.end()
+        self._outage.recover()
+        self._unusable.end()
         return True

@@ -22,6 +22,7 @@ from gossip.host.election import POLL_INTERVAL, Election
 from gossip.host.redis import lease
 from gossip.host.redis.client import RedisUnavailable
 from gossip.host.redis.grace import Grace
+from gossip.host.redis.outage import RedisOutage
 from gossip.rpc.server import Store
 from gossip.runtime.tasks import in_thread
 from gossip.stores.identity import resolve
@@ -31,7 +32,6 @@ from gossip.stores.lock import NO_PORT
 from gossip.stores.rows import stored_epoch
 from gossip.utils.log import get_logger
 from gossip.utils.loopback import is_loopback
-from gossip.utils.redis_errors import RedisOutage
 
 LISTENS_WITHIN: Final = 10.0
 """Seconds to wait for a web server of this node that has announced our port to open it.
@@ -54,7 +54,7 @@ class Vacancy:
         self._own_redis = own_redis
         self._last = lease.LastWorker(0, None)
         self._grace = Grace(settings.lease_term / 1000)
-        self._outage = RedisOutage("lease", settings.redis_address)
+        self._outage = RedisOutage("lease", settings)
         self.worker_seen = False
         """Whether a worker has been found, even if it has stopped since then."""
 
@@ -85,9 +85,8 @@ class Vacancy:
             try:
                 is_vacant = await self._is_vacant(first_look=not as_worker)
             except RedisUnavailable as error:
-                self._outage.begin(error)
+                self._outage.fail(error)
             else:
-                self._outage.end()
                 if is_vacant:
                     return True
             await asyncio.sleep(POLL_INTERVAL)
@@ -125,6 +124,7 @@ class Vacancy:
             return False
         prefix = self._settings.redis_prefix
         free = await lease.is_free(self._redis, prefix, self._grace, first_look=first_look)
+        self._outage.recover()
         self.worker_seen = self._grace.holder_lives
         if free:
             self._last = await lease.last_worker(self._redis, prefix)

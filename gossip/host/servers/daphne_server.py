@@ -128,7 +128,7 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
                 f"gossipnode: Port {failure.value.port} is already in use. Stop the program that"
                 " uses it. If that is `rungossip`, restart it as `rungossip --no-web`.\n"
             )
-        if in_use and sys.stderr.isatty():
+        if in_use and os.isatty(2):
             self.stop()
         else:
             super().listen_error(failure)

@@ -3,8 +3,10 @@
 import asyncio
 import json
 from collections.abc import AsyncIterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import msgpack
 import pytest
@@ -18,6 +20,7 @@ from gossip.layer.groups import ENTRIES, MEMBERS, group_name, message_of
 from gossip.runtime import watch
 from gossip.services import Change, ChangeKind
 from gossip.testing import memory_node
+from gossip.utils.console_messages import describe
 from tests.support.loop_clock import advance_clock
 from tests.support.waiting import DEADLINE, until
 
@@ -107,6 +110,29 @@ async def test_timed_out_message_is_not_retried_and_consumer_detects_gap(
         await until(lambda: any(each["event"] == "publishing_failing" for each in logged))
     layer.open.set()
     assert await layer.heard() == (True, [])
+
+
+@pytest.mark.parametrize(
+    ("error", "cause"),
+    [
+        (OSError("Error 111 connecting with top-secret"), "Connection refused."),
+        (KeyError("top-secret"), "KeyError."),
+    ],
+)
+async def test_warning_keeps_text_of_layer_error_out_of_its_sentence(
+    layer, monkeypatch, settings, error, cause
+):
+    settings.GOSSIP = replace(settings.GOSSIP, redis_url="redis://:top-secret@db")
+    monkeypatch.setattr(layer, "group_send", AsyncMock(side_effect=error))
+    with capture_logs() as logged:
+        await services.aset("key", 1)
+        await until(lambda: logged)
+    [event] = logged
+    assert describe(event) == (
+        f"Can't publish on the channel layer, so your consumers miss changes. {cause} Check the"
+        " layer's server."
+    )
+    assert event["error"] == f"{type(error).__name__}: {error}".replace("top-secret", "***")
 
 
 async def test_heartbeat_lets_consumer_detect_messages_dropped_by_full_channel(

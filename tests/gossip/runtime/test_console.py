@@ -105,41 +105,50 @@ def test_routine_startup_events_are_shown_only_at_debug_level():
     assert lines(code, setup=debug) == ["INFO    The node's database is a.sqlite3."]
 
 
-def test_overlapping_redis_outages_are_shown_once():
-    shown = lines(
-        "from gossip.utils.redis_errors import RedisOutage\n"
-        "outages = [RedisOutage(name, 'db:6379') for name in ('publishing', 'view', 'lease')]\n"
-        "for each in outages: each.begin(ConnectionRefusedError(111, 'Connection refused'))\n"
-        "for each in outages: log.info('stopping'); each.end()"
-    )
-    assert shown[0].startswith("WARNING Can't use Redis at db:6379 (connection refused).")
-    assert shown[1:] == [*["INFO    Stopping."] * 3, "INFO    Redis works again."]
-
-
-def test_redis_outages_with_same_name_end_with_one_line():
-    shown = lines(
-        "from gossip.utils.redis_errors import RedisOutage\n"
-        "outages = [RedisOutage('layer', 'db:6379') for _ in range(2)]\n"
-        "for each in outages: each.begin(OSError('Protocol error: unauthenticated bulk length'))\n"
-        "for each in outages: each.end()"
-    )
-    assert shown[1:] == ["INFO    Redis works again."]
-    assert "Redis requires a password" in shown[0]
-
-
 REDIS_USERS = """
-from gossip.utils.redis_errors import RedisOutage
-lease, view, layer = (RedisOutage(name, 'db:6379') for name in ('lease', 'view', 'layer'))
+from pathlib import Path
+from gossip.conf import load
+from gossip.host.redis.outage import RedisOutage
+settings = load({'GOSSIP_REDIS_URL': 'redis://db'}, Path('/'))
+lease, view, layer = (RedisOutage(name, settings) for name in ('lease', 'view', 'layer'))
 error = ConnectionRefusedError(111, 'Connection refused')
 """
+REFUSED = (
+    "WARNING Can't use Redis at db:6379 (connection refused). Writes fail unless a worker is"
+    " already running. Start Redis, or correct GOSSIP_REDIS_URL."
+)
+
+
+def test_overlapping_redis_outages_are_shown_once():
+    shown = lines(
+        f"{REDIS_USERS}for each in lease, view, layer: each.fail(error)\n"
+        "for each in lease, view, layer: each.recover()"
+    )
+    assert shown == [f"{REFUSED} [lease_failing]", "INFO    Redis responds again."]
+
+
+def test_lasting_redis_error_does_not_hide_different_one():
+    first, second = lines(f"{REDIS_USERS}layer.fail(OSError('NoPermission')); lease.fail(error)")
+    assert "(permission denied)" in first
+    assert second == f"{REFUSED} [lease_failing]"
+
+
+def test_same_redis_error_is_shown_again_after_thirty_seconds():
+    shown = lines(
+        f"{REDIS_USERS}from gossip.runtime import console\n"
+        "console.monotonic = lambda: 100; layer.fail(error)\n"
+        "console.monotonic = lambda: 129; view.fail(error)\n"
+        "console.monotonic = lambda: 131; lease.fail(error)"
+    )
+    assert shown == [f"{REFUSED} [layer_failing]", f"{REFUSED} [lease_failing]"]
 
 
 @pytest.mark.parametrize(
     ("level", "expected"), [("info", ["WARNING", "INFO"] * 2), ("warning", ["WARNING"] * 2)]
 )
 def test_every_redis_outage_is_shown_although_one_user_never_reports_recovery(level, expected):
-    outage = "lease.begin(error); lease.end()\n"
-    code = f"{REDIS_USERS}layer.begin(error); view.begin(error)\n{outage * 2}"
+    outage = "lease.fail(error); lease.recover()\n"
+    code = f"{REDIS_USERS}layer.fail(error); view.fail(error)\n{outage * 2}"
     shown = lines(code, setup=f"logs.configure({level!r})")
     assert [line.split()[0] for line in shown] == expected
 
@@ -157,6 +166,14 @@ def test_status_page_link_uses_loopback_instead_of_all_interfaces(host, link):
 def test_warning_is_sentence_if_logging_is_not_configured():
     code = "log.warning('node_missing', detail='No node is running.')"
     assert lines(code, setup="") == ["No node is running."]
+
+
+def test_warning_is_logged_if_stderr_has_only_write_and_flush():
+    setup = (
+        "import sys, types\n"
+        "sys.stderr = types.SimpleNamespace(write=sys.stderr.write, flush=sys.stderr.flush)"
+    )
+    assert lines("log.warning('node_missing')", setup=setup) == ["event=node_missing"]
 
 
 def test_dropped_lines_are_reported_in_terminal_format():

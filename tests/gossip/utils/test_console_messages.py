@@ -53,7 +53,7 @@ def events():
 def test_every_event_has_sentence_or_detail(events):
     assert len(events) > 100
     undescribed = {event for event, fields in events.items() if "detail" not in fields}
-    # The terminal has one sentence for the end of every outage of Redis.
+    # `RedisOutage` passes a detail with these events.
     assert undescribed - SENTENCES.keys() == {"layer_recovered", "lease_recovered"}
 
 

@@ -1,5 +1,6 @@
 """On a terminal, an outage of Redis or a missing worker is one warning, and one line at its end."""
 
+import re
 import signal
 
 import pytest
@@ -25,9 +26,9 @@ def node(redis, tmp_path):
     return NodeProcess(free_port(), tmp_path / "node", settings={"GOSSIP_REDIS_URL": redis.tcp_url})
 
 
-def typed(node, launch):
+def typed(node, launch, *options):
     node.launch = launch
-    return OnTerminal(node.command(), env=node.environment())
+    return OnTerminal([*node.command(), *options], env=node.environment())
 
 
 def test_worker_reports_redis_outage_once(node, redis):
@@ -37,12 +38,28 @@ def test_worker_reports_redis_outage_once(node, redis):
         node.client.set("published", 1)
         eventually(lambda: "redis" in str(node.client.health().get("reasons")))
         redis.start()
-        worker.wait_for("Redis works again.")
-        [warning] = worker.warnings
-        assert warning.count(f":{redis.port}") == 1
-        assert "writes still work" in warning
-        assert "Start Redis" in warning
-        assert worker.text.count("again") == 1
+        worker.wait_for("Redis responds again.")
+        # A call that is under way when Redis dies fails with another cause than the later ones.
+        causes = re.findall(rf"Can't use Redis at 127.0.0.1:{redis.port} \((.*?)\)", worker.text)
+        assert len(causes) == len(set(causes)) > 0
+        for warning in (each for each in worker.warnings if "consumers miss changes" not in each):
+            assert "writes still work" in warning
+            assert "Start Redis" in warning
+        assert "Error 111" not in worker.text
+        assert worker.text.count("Redis responds again.") == 1
+
+
+def test_waiting_process_does_not_report_recovery_of_redis_that_never_ran(node, redis):
+    redis.kill()
+    with typed(node, Launch.RUNGOSSIP) as web:
+        web.wait_for("Status page")
+        web.wait_for("Can't use Redis")
+        with typed(node, Launch.RUNGOSSIP, "--no-web") as worker:
+            worker.wait_for("waits for Redis")
+            # The web process looks for a worker much more often than a worker takes to stop.
+            worker.stop(signal.SIGINT, timeout=60)
+        web.stop(signal.SIGINT, timeout=60)
+        assert "again" not in web.text
 
 
 def test_daphne_reports_missing_worker_only_once_redis_works(node, redis):
@@ -55,7 +72,7 @@ def test_daphne_reports_missing_worker_only_once_redis_works(node, redis):
         assert message == "The node can't use Redis (connection refused)"
         redis.start()
         daphne.wait_for("Start `python manage.py rungossip`")
-        assert "Redis works again." in daphne.text
+        assert "Redis responds again." in daphne.text
         assert len(daphne.warnings) == 2
 
 

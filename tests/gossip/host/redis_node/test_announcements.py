@@ -28,8 +28,12 @@ class Ears:
         self.heard += 1
 
 
+def settings_for(url):
+    return load({"GOSSIP_REDIS_URL": url}, Path("/"))
+
+
 def layer_at(url: str) -> AbstractAsyncContextManager[Any]:
-    return open_layer(load({"GOSSIP_REDIS_URL": url}, Path("/")))
+    return open_layer(settings_for(url))
 
 
 @pytest.fixture
@@ -42,7 +46,7 @@ async def layer(server: Valkey) -> AsyncIterator[Any]:
 async def listening(url: str) -> AsyncIterator[Ears]:
     ears = Ears()
     async with layer_at(url) as layer:
-        task = asyncio.create_task(announcements.listen(layer, ears.hear))
+        task = asyncio.create_task(announcements.listen(layer, ears.hear, settings_for(url)))
         yield ears
         await cancel(task)
 
@@ -110,7 +114,7 @@ async def test_listener_survives_undecodable_message(layer: Any, server: Valkey)
 async def test_stopping_listener_does_not_affect_other_groups(layer: Any) -> None:
     channel, ears = await layer.new_channel(), Ears()
     await layer.group_add("other", channel)
-    task = asyncio.create_task(announcements.listen(layer, ears.hear))
+    task = asyncio.create_task(announcements.listen(layer, ears.hear, settings_for("redis://db")))
     await announce_until_heard(layer, ears)
     await cancel(task)
     await layer.group_send("other", {"type": "still"})

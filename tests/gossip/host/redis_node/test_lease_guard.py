@@ -1,15 +1,17 @@
 """Tests for how `LeaseGuard` confirms a worker's ownership, with a real lease and a fake clock."""
 
 import asyncio
+from pathlib import Path
 
 import pytest
 from redis.asyncio import Redis
 from structlog.testing import capture_logs
 
+from gossip.conf import load
 from gossip.host.redis.lease import Lease
 from gossip.host.redis.lease_guard import RENEWALS, TRUSTED, LeaseGuard
+from gossip.host.redis.outage import RedisOutage
 from gossip.runtime.interfaces import TakenOver
-from gossip.utils.log import Outage
 from tests.support.loop_clock import advance_clock
 from tests.support.redis_server import Valkey
 from tests.support.waiting import DEADLINE, until
@@ -34,7 +36,7 @@ class World:
         self.guard = LeaseGuard(
             self.lease,
             EPOCH,
-            outage=Outage("lease"),
+            outage=RedisOutage("lease", load({"GOSSIP_REDIS_URL": "redis://db"}, Path("/"))),
             epoch_holds=self._check_epoch,
             announce=self._announce,
             clock=lambda: self.now,

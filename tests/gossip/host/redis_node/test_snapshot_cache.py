@@ -3,10 +3,13 @@
 import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import replace
+from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from django.conf import settings
 from django.core.cache import caches
+from structlog.testing import capture_logs
 
 from gossip.core.health import Problem
 from gossip.core.members.record import PeerRecord
@@ -14,6 +17,7 @@ from gossip.host.redis import snapshot_cache
 from gossip.host.redis.cache import JsonSerializer
 from gossip.rpc.snapshot import EncodedMembers, parse, take
 from gossip.runtime.engine import Engine
+from gossip.runtime.tasks import cancel
 from gossip.runtime.timers import instant
 from tests.support.fake_node import FakeNode
 from tests.support.runtime_fakes import EmptyPast, memory_components
@@ -109,3 +113,45 @@ async def test_pre_encoded_members_survive_cache_serializer_round_trip() -> None
     port.know("a", tags={"role": "wéb"})
     plain = await take(port, EncodedMembers(port.views))
     assert parse(redis.loads(redis.dumps(plain))).members == port.views
+
+
+class WebProcess:
+    """Collects the snapshots that a web process reads."""
+
+    def __init__(self):
+        self.client = SimpleNamespace(connected=False)
+        self.snapshots = []
+        self.keep_snapshot = self.snapshots.append
+
+
+@pytest.fixture
+async def web(monkeypatch):
+    """A web process that has read a snapshot of an earlier release twice."""
+    monkeypatch.setattr(snapshot_cache, "POLL_INTERVAL", 0.001)
+    backend = Mock(wraps=caches["node"])
+    monkeypatch.setattr(snapshot_cache, "node_cache", lambda _: backend)
+    backend.set("view", {"release": "0.1.0", "at": 1})
+    web = WebProcess()
+    with capture_logs() as web.logged:
+        polling = asyncio.create_task(snapshot_cache.poll_snapshots(settings.GOSSIP, web))
+        await until(lambda: backend.get.call_count > 2)
+        yield web
+        await cancel(polling)
+    backend.delete("view")
+
+
+async def test_snapshot_of_stopped_worker_of_other_release_is_ignored_silently(web):
+    assert web.snapshots == []
+    caches["node"].set("view", await take(FakeNode()))
+    await until(lambda: web.snapshots)
+    assert web.logged == []
+
+
+async def test_running_worker_of_other_release_is_reported(web):
+    web.client.connected = True
+    caches["node"].set("view", {"release": "0.1.0", "at": 2})
+    await until(lambda: web.logged)
+    caches["node"].set("view", await take(FakeNode()))
+    await until(lambda: len(web.logged) == 2)
+    assert [each["event"] for each in web.logged] == ["view_failing", "view_recovered"]
+    assert "Run the same version in all processes" in web.logged[0]["detail"]

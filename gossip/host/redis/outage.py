@@ -1,0 +1,33 @@
+"""Logs the outages of the node's Redis, in the same words for every part that uses it."""
+
+from gossip.conf import NodeSettings
+from gossip.utils.log import Outage
+from gossip.utils.redis_errors import explain, library_text
+
+
+class RedisOutage(Outage):
+    """An outage of the node's Redis, as one part of the node sees it.
+
+    Its events have the field `redis`, so that a terminal can leave out a line that another part has
+    just logged. The field `error` has the library's own text, which a terminal doesn't show.
+    """
+
+    def __init__(self, name: str, settings: NodeSettings, *, in_worker: bool = False) -> None:
+        super().__init__(name)
+        self._address, self._passwords = settings.redis_address, settings.redis_passwords
+        self.in_worker = in_worker
+
+    def fail(self, error: Exception) -> None:
+        """Record an error from Redis, and log it if it is the first of this outage."""
+        cause, remedy = explain(error)
+        effect = (
+            "Reads and writes still work, but no standby can take over."
+            if self.in_worker
+            else "Writes fail unless a worker is already running."
+        )
+        detail = f"Can't use Redis at {self._address} ({cause}). {effect} {remedy}"
+        self.begin(detail, redis=self._address, error=library_text(error, self._passwords))
+
+    def recover(self) -> None:
+        """Record a response from Redis, and log it if that ends an outage."""
+        self.end(detail="Redis responds again.", redis=self._address)

@@ -16,6 +16,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Final, Protocol
 
 from gossip.conf import NodeSettings, data_dir
+from gossip.host import presence
 from gossip.host.launch import Role
 from gossip.host.redis import snapshot_cache
 from gossip.host.same_node import check_same_node
@@ -110,6 +111,13 @@ class _LockElection:
         while self._gives_way(taken := self._try()) and time.monotonic() < deadline:  # noqa: ASYNC110  # a lock has to be polled
             await asyncio.sleep(POLL_INTERVAL)
         check_same_node(self._settings, self._role, taken)
+        if presence.lacks_redis(self._settings):
+            # Only warn, because the operator may be moving the node away from Redis.
+            detail = (
+                "A web server uses this data directory with Redis, and can't reach this process,"
+                " which has no GOSSIP_REDIS_URL. Set the same GOSSIP_REDIS_URL here, and restart."
+            )
+            _log.warning("settings", detail=detail)
         if taken is not None and (holder := taken.holder):
             who = "A worker" if holder.port == NO_PORT else f"The web server on port {holder.port}"
             duty = "is its standby" if self._role is Role.WORKER else "forwards requests to it"

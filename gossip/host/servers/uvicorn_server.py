@@ -17,6 +17,7 @@ from uvicorn.protocols.utils import ClientDisconnected
 
 from gossip.conf import NodeSettings
 from gossip.core.errors import ConfigurationError, GossipError
+from gossip.host import presence
 from gossip.host.process import BACKLOG, SOCKETS, accepted_sockets
 from gossip.host.servers.uvicorn_protocols import (
     CLOSE_TIMEOUT,
@@ -257,6 +258,8 @@ def _listen_advice(number: int, settings: NodeSettings) -> str:
             "If your site uses this port, run `rungossip --no-web` instead. If you change PORT,"
             f" keep the node's data by setting GOSSIP_DATA_DIR={settings.data_dir}"
         )
+    if presence.lacks_redis(settings) and presence.is_announced(settings, settings.port):
+        return "This node's web server uses the port. Set the same GOSSIP_REDIS_URL as it has."
     return "Stop the program that uses the port, or set PORT to a free port."
 
 

@@ -121,6 +121,37 @@ def test_rungossip_exits_if_port_belongs_to_another_node(node, tmp_path):
     assert "Address already in use" in process.tail()
 
 
+def test_port_error_mentions_redis_url_if_only_daphne_has_it(node):
+    logged(node.daphne(), "listening")
+    del node.settings["GOSSIP_REDIS_URL"]
+    process = node.rungossip()
+    assert process.wait_ended() == 1
+    error = process.tail().splitlines()[-1]
+    assert "Set the same GOSSIP_REDIS_URL" in error
+    assert "Stop the program" not in error
+
+
+@pytest.mark.parametrize("options", [("--no-web",), ()], ids=["no-web", "other port"])
+def test_rungossip_warns_and_runs_if_only_daphne_has_redis_url(node, options):
+    logged(node.daphne(), "listening")
+    del node.settings["GOSSIP_REDIS_URL"]
+    process = node.rungossip(*options, port=None if options else free_port())
+    logged(process, "ready")
+    [warning] = events(process, "settings")
+    assert "Set the same GOSSIP_REDIS_URL" in warning
+
+
+@pytest.mark.parametrize("had_redis", [False, True])
+def test_rungossip_without_redis_does_not_warn_unless_web_server_is_running(node, had_redis):
+    if had_redis:
+        logged(daphne := node.daphne(), "listening")
+        daphne.kill()
+    del node.settings["GOSSIP_REDIS_URL"]
+    logged(process := node.rungossip(), "ready")
+    assert not events(process, "settings")
+    assert (node.data_dir / "processes.lock").exists() == had_redis
+
+
 def test_rungossip_alone_runs_node_when_redis_starts_later_and_after_kill(node):
     node.redis.kill()
     process = node.rungossip()

@@ -50,11 +50,15 @@ DESCRIPTIONS: Final = {
     },
     "Health": {"timestamp": "The node's current time"},
     "Connectivity": {
-        "hasActivePeers": "Whether at least one other member is active",
+        "hasActivePeers": (
+            "Whether at least one other member is active. The field is `false` while the node's"
+            " worker doesn't respond"
+        ),
         "isGossiping": (
             "Whether the node has run a gossip round since it started. In a gossip round, the node"
             " compares its data with some of its peers and repairs any differences. The field stays"
-            " `true` if the node later loses its peers"
+            " `true` if the node later loses its peers, but is `false` while the node's worker"
+            " doesn't respond"
         ),
     },
     "Stats": {

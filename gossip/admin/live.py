@@ -6,6 +6,7 @@ from functools import wraps
 from http import HTTPStatus
 from typing import Any, Final
 
+import msgspec
 from django.conf import settings
 from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
@@ -17,6 +18,7 @@ from django.utils.html import format_html
 
 from gossip import services
 from gossip.admin.hints import hint
+from gossip.core.health import Problem
 from gossip.core.stats import MemberView
 from gossip.dashboard import summaries
 from gossip.dashboard.rows import display_name, moment, with_this_node
@@ -27,8 +29,15 @@ NO_NODE: Final = (services.NoEngine, services.Unavailable)
 
 
 def all_members() -> list[MemberView]:
-    """Return this node, followed by the other members, including those that left recently."""
-    found = with_this_node(services.overview().me, services.members("all"))
+    """Return this node, followed by the other members, including those that left recently.
+
+    This node is listed as suspected while its worker doesn't respond.
+    """
+    now = services.overview()
+    found = with_this_node(now.me, services.members("all"))
+    if Problem.WORKER in now.problems:
+        since = now.me.last_seen - round(services.stale_for() * 1000)
+        found[0] = msgspec.structs.replace(found[0], status="suspected", silent_since=since)
     # "absent" selects members that left and have since been dropped from the member list. Skip them
     # if the worker is down, because this process has a cached copy only of the member list.
     with suppress(services.Unavailable):

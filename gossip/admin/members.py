@@ -108,7 +108,7 @@ class MemberAdmin(MemoryListAdmin):
     def items(self) -> list[MemberView]:
         """Return the members in the order lost, suspected, active and left, and then by name.
 
-        This node is the first of the active members.
+        This node is the first of the members with its status.
         """
         me, *others = live.all_members()
         others.sort(key=self.sort_keys["name"])

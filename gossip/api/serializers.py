@@ -20,6 +20,7 @@ from rest_framework.request import Request
 
 from gossip.api.events import HEARTBEAT
 from gossip.api.responses import iso
+from gossip.core.health import Problem
 from gossip.core.links import Encryption
 from gossip.core.members.member import Status
 from gossip.core.stats import COUNTERS, MemberView, Overview, camel_case
@@ -415,10 +416,11 @@ class ConnectivitySerializer(ObjectSerializer[Health]):
     isGossiping = serializers.SerializerMethodField("is_gossiping")
 
     def has_active_peers(self, health: Health) -> bool:
-        return health.peers.active > 0
+        return health.peers.active > 0 and Problem.WORKER not in health.overview.problems
 
     def is_gossiping(self, health: Health) -> bool:
-        return bool(health.overview.stats.last_gossip_time)
+        now = health.overview
+        return bool(now.stats.last_gossip_time) and Problem.WORKER not in now.problems
 
 
 class HealthSerializer(ObjectSerializer[Health]):

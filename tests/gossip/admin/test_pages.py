@@ -82,6 +82,15 @@ def test_member_list_shows_problems_first_and_offers_forget_only_for_disconnecte
     assert [it["Member"] for it in by_name] == ["z", "me", "b", "a"]
 
 
+def test_member_list_shows_node_without_worker_as_suspected(client: Client, fake: FakeNode) -> None:
+    fake.set_overview(reasons=("worker: no answer",))
+    fake.stale_for = 20.0
+    [row] = table(client.get(MEMBERS).text)
+    assert row["Status"] == "suspected"
+    assert row["Last seen"] == "20 s ago"
+    assert "this node</td>" not in client.get(f"{MEMBERS}?only=active").text
+
+
 def test_member_list_sorts_versions_by_number(client: Client, fake: FakeNode) -> None:
     for version in "0.10.0", "0.9.0":
         fake.know(f"peer-{version}", "active", software=version)

@@ -86,6 +86,17 @@ async def test_health_has_no_gossip_time_before_the_first_round(client: httpx.As
     assert health["connectivity"] == {"hasActivePeers": False, "isGossiping": False}
 
 
+@pytest.mark.parametrize("field", ["hasActivePeers", "isGossiping"])
+@pytest.mark.parametrize(("reason", "expected"), [("worker: none answers", False), ("clock", True)])
+async def test_connectivity_is_false_while_worker_does_not_respond(
+    client: httpx.AsyncClient, fake: FakeNode, field: str, reason: str, expected: bool
+) -> None:
+    fake.know("0xa")
+    fake.set_overview(stats=Stats(last_gossip_time=NOW), reasons=(reason,))
+    health = (await client.get("/gossip/health")).json()["health"]
+    assert health["connectivity"][field] is expected
+
+
 @pytest.mark.parametrize("path", ["/healthz", "/health"])
 async def test_liveness_probe_succeeds_without_running_node(
     configure: Configure, path: str

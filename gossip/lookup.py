@@ -129,8 +129,9 @@ class Lookup(registry.Fallback):
         # such a process, check that the node is really down before warning.
         if can_have_threads() or not (_may_run_elsewhere(node) or _responds(node)):
             detail = (
-                "The node isn't running, so reads use its database and don't see changes from"
-                " peers. Check that `manage.py rungossip --no-web` is running."
+                "The node doesn't respond, so reads use its database and don't see changes from"
+                " peers. It may be busy or loading its keys. Check that `manage.py rungossip"
+                " --no-web` is running."
             )
             _log.warning("node_missing", data_dir=str(node.data_dir), detail=detail)
 
@@ -170,9 +171,9 @@ class Lookup(registry.Fallback):
         redis = " or by GOSSIP_REDIS_URL" if node.redis_url else ""
         debug = self._why_deployed and f", and DEBUG starts none because {self._why_deployed}"
         return (
-            f"no node responds in {directory}{redis}{debug}: if it runs elsewhere, use its machine"
-            f" and its GOSSIP_DATA_DIR; otherwise run {command} as this user and with this"
-            " directory"
+            f"no node responds in {directory}{redis}{debug}: if it is busy or loading its keys,"
+            " wait; if it runs elsewhere, use its machine and its GOSSIP_DATA_DIR; otherwise run"
+            f" {command} as this user and with this directory"
         )
 
     def no_node_advice(self) -> str | None:
@@ -183,8 +184,8 @@ class Lookup(registry.Fallback):
             return None
         command = "rungossip --no-web`" if _needs_no_port(node) else "rungossip` on a free PORT"
         return (
-            f"No running node was found for the data directory {node.data_dir}. Start one with"
-            f" `manage.py {command}."
+            f"No running node was found for the data directory {node.data_dir}. Unless a node is"
+            f" busy or loading its keys, start one with `manage.py {command}."
         )
 
     def _development_store(self) -> "Contents | None":

@@ -447,6 +447,9 @@ class Runner:
         async with AsyncExitStack() as held:
             held.push_async_callback(engine.finish)
             held.callback(database.give_up)
+            # Explain the delay if a web server, which may be this process, is waiting for a worker.
+            if self._role is Role.WORKER or self._remote is not None:
+                _log.info("loading", detail="Loading the node's keys.")
             await self._wait(engine.prepare())
             engine.tags.begin(database.epoch, tags, self.tagged.set)
             self._tags = engine.tags

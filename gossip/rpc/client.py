@@ -66,8 +66,9 @@ def no_worker(why: str = "") -> str:
     # In a site with Redis, a plain `rungossip` is only a web process.
     option = " --no-web" if settings.GOSSIP.embedded else ""
     return (
-        f"no worker of this node answers{why and f' ({why})'}, so writes fail. Start `python"
-        f" manage.py rungossip{option}`"
+        f"no worker of this node answers{why and f' ({why})'}, so writes fail. The worker may be"
+        " busy or loading its keys. If it isn't running, start `python manage.py"
+        f" rungossip{option}`"
     )
 
 

@@ -275,7 +275,8 @@ REASONS = (
         "The worker isn't responding",
         "The worker, which is the process that runs this node, doesn't respond. Writes fail, and"
         " reads may return old values.",
-        "Start `python manage.py rungossip`, unless a standby worker is taking over.",
+        "The worker may be busy or loading its keys, or a standby may be taking over. If no worker"
+        " is running, start `python manage.py rungossip`.",
     ),
     OTHER,
 )

@@ -361,7 +361,8 @@ async def test_status_page_returns_503_if_no_node_is_running(
     answer = await configure().get("/")
     assert answer.status_code == 503
     assert answer.headers["Retry-After"] == "1"
-    assert "No node is running" in answer.text
+    assert "No node is ready" in answer.text
+    assert "loading its keys" in answer.text
     assert "default-src 'none'" in answer.headers["Content-Security-Policy"]
 
 
@@ -484,6 +485,15 @@ async def test_missing_worker_is_reported_once_and_marks_page_stale(
     assert "data-stale" in body
     assert plain(body).count("respond") == 1
     assert "caught up" not in body
+
+
+async def test_advice_for_missing_worker_allows_for_worker_that_is_loading(
+    client: httpx.AsyncClient, fake: FakeNode
+) -> None:
+    fake.set_overview(reasons=("worker: no answer",))
+    text = plain(await page(client, "?view=overview"))
+    assert "may be busy or loading its keys" in text
+    assert "If no worker is running, start" in text
 
 
 @pytest.mark.parametrize("view", VIEWS)

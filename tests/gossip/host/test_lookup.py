@@ -69,7 +69,8 @@ def failed_write(project: Project) -> list[str]:
 def test_traceback_of_write_without_node_says_how_to_start_one(project: Project) -> None:
     message, note = failed_write(project)
     assert "NoEngine: no node responds in" in message
-    assert "Start one with `manage.py rungossip --no-web`." in note
+    assert "if it is busy or loading its keys, wait" in message
+    assert "or loading its keys, start one with `manage.py rungossip --no-web`." in note
 
 
 # Development

@@ -255,8 +255,9 @@ def test_web_process_with_redis_and_no_worker_suggests_rungossip(clone, server):
     web = clone.start(f"GOSSIP_REDIS_URL={server.url} {DAPHNE} -p {port}")
     refused = Client(port).post("colour", "blue")
     assert refused.status == 503
-    assert "Start `python manage.py rungossip`" in refused.json["message"]
-    assert "Start `python manage.py rungossip`" in web.events("worker_missing")[0]
+    advice = "busy or loading its keys. If it isn't running, start `python manage.py rungossip`"
+    assert advice in refused.json["message"]
+    assert advice in web.events("worker_missing")[0]
 
 
 def test_superuser_can_log_in_to_admin_under_runserver_on_custom_port(clone):

@@ -14,6 +14,8 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
+START_WORKER = "If it isn't running, start `python manage.py rungossip`"
+
 
 @pytest.fixture
 def redis():
@@ -71,7 +73,7 @@ def test_daphne_reports_missing_worker_only_once_redis_works(node, redis):
         message = node.client.post("key", 1).json["message"]
         assert message == "The node can't use Redis (connection refused)"
         redis.start()
-        daphne.wait_for("Start `python manage.py rungossip`")
+        daphne.wait_for(START_WORKER)
         assert "Redis responds again." in daphne.text
         assert len(daphne.warnings) == 2
 
@@ -86,8 +88,8 @@ def test_daphne_reports_arrival_and_stop_of_worker(node):
             daphne.wait_for("worker is running")
             worker.stop(signal.SIGINT, timeout=60)
         daphne.wait_for("[worker_failing]")
-        assert ["Start `python manage.py rungossip`" in it for it in daphne.warnings] == [True] * 2
+        assert [START_WORKER in it for it in daphne.warnings] == [True] * 2
         message = node.client.post("key", 1).json["message"]
         assert message.startswith("No worker of this node answers")
-        assert "Start `python manage.py rungossip`" in message
+        assert START_WORKER in message
         assert "127.0.0.1" not in message

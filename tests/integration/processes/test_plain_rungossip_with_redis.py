@@ -152,6 +152,14 @@ def test_rungossip_without_redis_does_not_warn_unless_web_server_is_running(node
     assert (node.data_dir / "processes.lock").exists() == had_redis
 
 
+@pytest.mark.parametrize("options", [("--no-web",), ()], ids=["no-web", "plain"])
+def test_worker_logs_once_before_loading_keys(node, options):
+    logged(worker := node.rungossip(*options), "ready")
+    assert len(events(worker, "loading")) == 1
+    log = worker.output.read_text()
+    assert log.index("event=loading ") < log.index("event=taking_over ")
+
+
 def test_rungossip_alone_runs_node_when_redis_starts_later_and_after_kill(node):
     node.redis.kill()
     process = node.rungossip()

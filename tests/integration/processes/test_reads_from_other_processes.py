@@ -258,6 +258,7 @@ def test_database_fallback_warns_once_per_minute_during_long_node_outage(
         assert reader(READS) == reader(READS) == [1, ["k"], 1]
         (warning,) = reader("logged")
         assert "node_missing" in warning
+        assert "It may be busy or loading its keys." in warning
         assert str(node.data_dir) in warning
         # This is the value that the process would send in the `Gossip-Stale` header.
         assert reader("services.cluster.mark()") == "worker"

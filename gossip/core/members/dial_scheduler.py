@@ -220,10 +220,13 @@ class DialScheduler:
 
         If the node has a different public address, `url` may belong to a load balancer or a
         headless service, and lead to other nodes too.
+
+        A silent connection doesn't count, because it stays open for some time after the network
+        fails. The caller would record a successful join, and forget the URL's failures.
         """
         member = self._table.get(node_id)
         own = None if member is None else member.record.gossip_endpoint
-        linked = own is not None and self._links.linked(node_id)
+        linked = own is not None and any(not link.silent for link in self._links.to(node_id))
         return linked and addresses.place(own or "") == addresses.place(url)
 
     # Addresses that don't come from the member table

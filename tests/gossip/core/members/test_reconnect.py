@@ -424,6 +424,31 @@ def test_crashed_bootstrap_peer_is_attributed_to_suspicion_unless_cause_is_speci
     assert [notice.caused_by for notice in logged] == [NoticeKind.PEER_SUSPECTED, None]
 
 
+def unplugged(subject: Subject, seconds: int) -> list[Effect]:
+    """Advance the clock while no frame arrives and every dial fails, and return the effects."""
+    effects: list[Effect] = []
+    for _ in range(seconds):
+        latest = subject.wait(1.0)
+        effects += latest
+        while urls := dials(latest):
+            latest = subject.handle(DialFailed(urls[0], refused=False, detail="no route to host"))
+            effects += latest
+    return effects
+
+
+def test_unplugged_bootstrap_peer_is_reported_once_per_outage() -> None:
+    url = endpoint("x")
+    subject = Subject(bootstrap=(url,), probe_interval=1.0)
+    subject.reach(1, url)
+    subject.receive(1, join("x"))
+    for _ in range(2):
+        # The outage is too short for the node to close the silent connection.
+        assert notices(unplugged(subject, 20)).count((NoticeKind.BOOTSTRAP_SILENT, url)) == 1
+        for _ in range(100):
+            subject.receive(1, frames.heartbeat("x"))
+            subject.wait(0.1)
+
+
 def test_health_gives_one_remedy_for_several_failing_bootstrap_peers() -> None:
     urls = tuple(map(endpoint, names(3)))
     subject = Subject(bootstrap=urls)

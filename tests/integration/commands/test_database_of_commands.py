@@ -4,19 +4,23 @@ import shlex
 import sys
 from pathlib import Path
 
+import psycopg
 import pytest
 
+from tests.gossip.stores.databases import locked
 from tests.integration.management_commands import WITHOUT_PRIVILEGE, manage
 from tests.support.child_process import clean_environment, run_command
 from tests.support.closed_port import CLOSED
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
+from tests.support.postgres import Postgres
 from tests.support.postgres_databases import database, settings
 
 __all__ = ["database", "settings"]
 
 CREATE = ("createsuperuser", "--no-input", "--username", "ada", "--email", "ada@node.example")
 EXPORT = ("gossip", "export", "-")
+LOCKED = " is locked by another process, such as a backup. Run this command again later."
 
 
 @pytest.mark.parametrize(
@@ -132,3 +136,30 @@ def test_node_on_postgres_warns_about_unused_sqlite_data(
     status, _, errors = manage(variables, *EXPORT)
     assert status == 0
     assert sum(expected in line for line in errors) == 1
+
+
+@pytest.mark.full
+def test_migrate_says_to_retry_while_sqlite_is_locked(tmp_path: Path) -> None:
+    variables, file = {"GOSSIP_DATA_DIR": str(tmp_path)}, tmp_path / "gossip.sqlite3"
+    manage(variables, "migrate", "gossip", "0008")
+    with locked(file):
+        status, _, errors = manage(variables, "migrate")
+    assert status == 1
+    assert errors[-1] == f"gossipnode: the database {file}{LOCKED}"
+    assert manage(variables, "migrate")[0] == 0
+
+
+@pytest.mark.full
+def test_migrate_says_to_retry_during_postgres_backup(
+    tmp_path: Path, postgres_server: Postgres
+) -> None:
+    url = postgres_server.url(postgres_server.new_database())
+    variables = {"GOSSIP_DATA_DIR": str(tmp_path), "DATABASE_URL": url}
+    manage(variables, "migrate", "gossip", "0008")
+    with psycopg.connect(url) as backup:
+        # `pg_dump` holds this lock on every table until it finishes.
+        backup.execute("LOCK TABLE gossip_entry IN ACCESS SHARE MODE")
+        status, _, errors = manage(variables, "migrate")
+    assert status == 1
+    assert errors[-1].endswith(LOCKED)
+    assert manage(variables, "migrate")[0] == 0

@@ -210,8 +210,9 @@ class GossipCache(BaseCache):
         if found is None:
             raise ImproperlyConfigured(
                 "clear() would delete all data in the cluster, not only this cache's keys. Set a"
-                " KEY_PREFIX for this cache in CACHES. If it has a KEY_FUNCTION, that function"
-                " must begin each key with the prefix and '/' or ':'."
+                " KEY_PREFIX for this cache in CACHES. A new prefix hides its existing keys,"
+                " including any saved constance settings. If the cache has a KEY_FUNCTION, that"
+                " function must begin each key with the prefix and '/' or ':'."
             )
         return found
 

@@ -322,6 +322,11 @@ def test_clear_raises_unless_keys_start_with_prefix_and_separator(make: Any, par
     assert cache.get("k") == 1
 
 
+def test_clear_error_warns_that_new_prefix_hides_existing_data(make: Any) -> None:
+    with pytest.raises(ImproperlyConfigured, match=r"hides .* existing keys.* constance settings"):
+        make().clear()
+
+
 def test_cache_still_works_after_close(cache: Any) -> None:
     cache.set("k", 1)
     cache.close(signal=None)

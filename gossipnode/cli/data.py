@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from gossipnode.client import Change, Client, Copies, Entry
 
 _RUN_AGAIN: Final = "Run the same command again to delete any remaining keys."
+_AS_STRING: Final = "The value is stored as a string."
 _NO_INPUT: Final = "VALUE was omitted, and standard input had no data."
 _EQUALS_IN_KEY: Final = (
     "The whole argument, including the `=`, is used as the key. To give a key and a value, separate"
@@ -107,8 +108,11 @@ def set_value(
     warn_of_dash(value)
     given = _read_value(key) if value is None else value
     wanted = parsed(given) if parse else given
-    if not parse and sys.stderr.isatty() and given.lstrip()[:1] in {"{", "["}:
-        print_stderr("The value is stored as a string. To store it as JSON, add --parse.")
+    if not parse and sys.stderr.isatty():
+        if given.lstrip()[:1] in {"{", "["}:
+            print_stderr(f"{_AS_STRING} To store it as JSON, add --parse.")
+        elif (word := given.strip().lower()) in {"true", "false"}:
+            print_stderr(f"{_AS_STRING} To store a boolean, replace it with `{word} --parse`.")
     with node(url, token) as client:
         entry = client.set(
             key, wanted, ttl=ttl, if_absent=if_absent, if_version=if_version, copies=nodes

@@ -130,3 +130,20 @@ def test_set_warns_if_value_is_omitted_and_input_is_empty(node, script):
     assert (done.code, "VALUE was omitted" in done.errors) == (0, True)
     assert node.client.data("unset/") == {"unset/host": ""}
     assert script("set", "unset/host", "").errors == ""
+
+
+@pytest.mark.parametrize(("value", "meant"), [("false", False), ("False", False), ("TRUE", True)])
+def test_set_on_terminal_gives_working_hint_for_boolean(node, script, value, meant):
+    shown = on_terminal(script.environment, "set", "flags/sale", value)
+    assert node.client.data("flags/") == {"flags/sale": value}
+    [remedy] = re.findall(r"stored as a string.*`(.*)`", shown.output + shown.errors)
+    assert on_terminal(script.environment, "set", "flags/sale", *remedy.split()) == Ended(0, "")
+    assert node.client.data("flags/")["flags/sale"] is meant
+
+
+def test_set_gives_no_hint_for_boolean_in_script(script):
+    assert script("set", "scripted", "false") == Ended(0, "")
+
+
+def test_set_on_terminal_gives_no_hint_for_text_that_starts_like_boolean(script):
+    assert on_terminal(script.environment, "set", "text", "false alarm") == Ended(0, "")

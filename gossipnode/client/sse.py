@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from typing import Any, Final, NamedTuple, Self, TypeVar, cast
 
 from gossipnode.client.errors import UnexpectedAnswer
+from gossipnode.client.guarded_iterator import GuardedIterator
 
 LONGEST: Final = 1_048_576
 """The maximum number of bytes to buffer for an unfinished line or event. A value can be 128 KiB,
@@ -150,11 +151,11 @@ class AsyncStream(AsyncIterator[T]):
 
     Read it with `async for`, inside an `async with` block so that its connection is closed
     afterwards. If you cancel the wait for the next item, for example with `asyncio.timeout`, the
-    stream is closed.
+    stream ends, and reading it again raises `BadRequest`.
     """
 
     def __init__(self, items: AsyncGenerator[T | None, None]) -> None:
-        self._items = items
+        self._items = GuardedIterator(items)
 
     @classmethod
     async def open(cls, items: AsyncGenerator[T | None, None]) -> Self:

@@ -34,6 +34,19 @@ async def test_listing_read_after_timeout_raises_instead_of_ending_early(node, m
             await anext(items)
 
 
+@pytest.mark.parametrize("method", ["listen", "ask"])
+async def test_read_after_timeout_raises_until_message_stream_is_closed(node, method):
+    async with AsyncClient(url(node)) as client:
+        opening = client.listen("quiet") if method == "listen" else client.ask("q", 1, wait=30)
+        async with await opening as stream:
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(anext(stream), 0.1)
+            for _ in range(2):
+                with pytest.raises(BadRequest, match="cancelled"):
+                    await anext(stream)
+        assert [message async for message in stream] == []
+
+
 async def test_watch_supports_async_generator_methods(node):
     async with AsyncClient(url(node)) as client:
         await client.set("generator/key", 1)

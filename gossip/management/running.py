@@ -51,8 +51,6 @@ HARMS: Final = {
     " and on its peers. Pass `--exclude gossip` to skip those rows.",
 }
 """Warnings for Django commands that can damage the node's data in the `default` database."""
-_LOCK_CODES: Final = ("SQLITE_BUSY", "55P03")
-"""The error codes with which SQLite and PostgreSQL stop waiting for another process's lock."""
 
 
 class _Commands(ManagementUtility):
@@ -142,16 +140,9 @@ def _report_database(*, needs_tables: bool) -> None:
 
 
 def _explained(error: Exception) -> str:
-    # Imported here because they need the settings, which are loaded by the time a command fails.
+    # Imported here because it needs the settings. They are loaded by the time a command has failed.
     from gossip.stores.errors import database_error
-    from gossip.stores.full_disk import error_code
-    from gossip.stores.location import database_name
 
-    if isinstance(error, DatabaseFailure) and error_code(error).startswith(_LOCK_CODES):
-        return (
-            f"the database {database_name()} is locked by another process, such as a backup."
-            " Run this command again later."
-        )
     return str(error if isinstance(error, GossipError) else database_error("default", error))
 
 

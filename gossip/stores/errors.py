@@ -57,6 +57,9 @@ def database_error(alias: str, problem: object) -> ConfigurationError:
         return _refusal(alias, f"{_one_line(problem)}. {full_disk_advice(alias)}")
     if error_code(problem) == "SQLITE_CANTOPEN":
         return open_error(alias)
+    if error_code(problem).startswith(("SQLITE_BUSY", "55P03")):  # 55P03 is from PostgreSQL.
+        locked = "is locked by another process, such as a backup. Run this command again later."
+        return ConfigurationError(f"the database {database_name(alias)} {locked}")
     return _refusal(alias, diagnosis(alias, problem))
 
 

@@ -59,12 +59,6 @@ class RedisUrl:
     tls: Mapping[str, str | bool] | None = field(repr=False)
     """The `ssl_…` options for redis-py, or None if TLS isn't used."""
 
-    @property
-    def passwords(self) -> tuple[str, ...]:
-        """The passwords of the server, of the Sentinels and of the TLS key, if they are set."""
-        found = self.password, self.sentinel_password, (self.tls or {}).get("ssl_password")
-        return tuple(str(each) for each in found if each)
-
 
 def parse_redis_url(text: str) -> RedisUrl:
     """Parse the URL. Raises `UrlFault`.

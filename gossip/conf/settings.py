@@ -571,7 +571,9 @@ class NodeSettings:
     @property
     def redis_passwords(self) -> tuple[str, ...]:
         """The passwords in `redis_url`, which must be removed from any text that is logged."""
-        return parse_redis_url(self.redis_url).passwords if self.redis_url else ()
+        url = parse_redis_url(self.redis_url or "redis://localhost")
+        found = url.password, url.sentinel_password, (url.tls or {}).get("ssl_password")
+        return tuple(str(each) for each in found if each)
 
     @property
     def published_prefixes(self) -> tuple[str, ...]:

@@ -354,7 +354,6 @@ class Subscription(Generic[T]):
     def _cancel_alarm(self) -> None:
         if self._alarm is not None:
             self._alarm.cancel()
-            self._alarm = None
 
 
 class Watch(Subscription[Change]):

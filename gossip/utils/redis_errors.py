@@ -1,7 +1,6 @@
 """Puts the errors of the Redis client into words, so that all users of Redis report them alike."""
 
 import re
-from collections.abc import Iterable
 from typing import Final
 
 from gossip.utils.redaction import HIDDEN
@@ -39,19 +38,17 @@ def explain(error: BaseException, *, quote: bool = True) -> tuple[str, str]:
 
     The cause of an unknown error is the start of its text or, if `quote` is false, its type.
     """
-    error = _original(error)
     text = f"{type(error).__name__}: {error}"
     found = (words for pattern, words in _CAUSES.items() if re.search(pattern, text))
     unknown = str(error)[:100].rstrip(".") if quote else type(error).__name__
     return next(found, (unknown, "Check the log of Redis."))
 
 
-def library_text(error: BaseException, passwords: Iterable[str]) -> str:
+def library_text(error: BaseException, passwords: tuple[str, ...]) -> str:
     """Return the library's own text of an error, shortened and without these passwords.
 
     Some versions of redis-py list all the options of a connection in `MasterNotFoundError`.
     """
-    error = _original(error)
     text = f"{type(error).__name__}: {error}".removesuffix(": ")
     # Replace the longest first, because one password may contain another.
     forms = {form for each in passwords for form in (each, repr(each)[1:-1])}
@@ -59,8 +56,3 @@ def library_text(error: BaseException, passwords: Iterable[str]) -> str:
         text = text.replace(form, HIDDEN)
     # A site's own channel layer may have a password that the node doesn't know.
     return re.sub(r"password=[^,)]+", f"password={HIDDEN}", text)[:MAX_ERROR_LENGTH]
-
-
-def _original(error: BaseException) -> BaseException:
-    """Return the library's error, if `error` is our `RedisUnavailable` that wraps it."""
-    return (error.__cause__ or error) if hasattr(error, "caused_by") else error

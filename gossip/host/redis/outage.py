@@ -17,8 +17,10 @@ class RedisOutage(Outage):
         self._address, self._passwords = settings.redis_address, settings.redis_passwords
         self.in_worker = in_worker
 
-    def fail(self, error: Exception) -> None:
+    def fail(self, error: BaseException) -> None:
         """Record an error from Redis, and log it if it is the first of this outage."""
+        # Our own `RedisUnavailable` wraps the library's error.
+        error = (error.__cause__ or error) if hasattr(error, "caused_by") else error
         cause, remedy = explain(error)
         effect = (
             "Reads and writes still work, but no standby can take over."

@@ -121,7 +121,7 @@ async def poll_snapshots(settings: NodeSettings, node: RemoteNode) -> None:
     while True:
         # Keep reading after an error, to notice when it ends. Also keep reading a snapshot of
         # another release, to notice whether its worker is still running.
-        if (cache.is_unreadable or not node.client.connected) and (found := await cache.read()):
+        if (cache.is_unreadable() or not node.client.connected) and (found := await cache.read()):
             node.keep_snapshot(found)
         await asyncio.sleep(POLL_INTERVAL)
 
@@ -137,9 +137,8 @@ class _Cache:
         """Reports errors that don't come from Redis, such as a snapshot that can't be decoded."""
         self._plain: object = None
 
-    @property
     def is_unreadable(self) -> bool:
-        """Whether the last read failed, or found a snapshot of another release."""
+        """Return True if the last read failed, or found a snapshot of another release."""
         return self._outage.lasts or self._unusable.lasts or snapshot.is_foreign(self._plain)
 
     async def write(self, plain: object) -> bool:

@@ -83,12 +83,10 @@ class Vacancy:
         """
         while not self.worker_seen:
             try:
-                is_vacant = await self._is_vacant(first_look=not as_worker)
+                if await self._is_vacant(first_look=not as_worker):
+                    return True
             except RedisUnavailable as error:
                 self._outage.fail(error)
-            else:
-                if is_vacant:
-                    return True
             await asyncio.sleep(POLL_INTERVAL)
         return False
 

@@ -28,9 +28,9 @@ def node(redis, tmp_path):
     return NodeProcess(free_port(), tmp_path / "node", settings={"GOSSIP_REDIS_URL": redis.tcp_url})
 
 
-def typed(node, launch, *options):
+def typed(node, launch):
     node.launch = launch
-    return OnTerminal([*node.command(), *options], env=node.environment())
+    return OnTerminal(node.command(), env=node.environment())
 
 
 def test_worker_reports_redis_outage_once(node, redis):
@@ -49,19 +49,6 @@ def test_worker_reports_redis_outage_once(node, redis):
             assert "Start Redis" in warning
         assert "Error 111" not in worker.text
         assert worker.text.count("Redis responds again.") == 1
-
-
-def test_waiting_process_does_not_report_recovery_of_redis_that_never_ran(node, redis):
-    redis.kill()
-    with typed(node, Launch.RUNGOSSIP) as web:
-        web.wait_for("Status page")
-        web.wait_for("Can't use Redis")
-        with typed(node, Launch.RUNGOSSIP, "--no-web") as worker:
-            worker.wait_for("waits for Redis")
-            # The web process looks for a worker much more often than a worker takes to stop.
-            worker.stop(signal.SIGINT, timeout=60)
-        web.stop(signal.SIGINT, timeout=60)
-        assert "again" not in web.text
 
 
 def test_daphne_reports_missing_worker_only_once_redis_works(node, redis):

@@ -9,8 +9,8 @@ Large single writes have a queue of their own, and are committed a few at a time
 batch therefore never waits for a whole burst of them.
 
 Writes of the same key keep their order. Each key has a line of the writes that are waiting to be
-submitted, and a write waits until it is first in the lines of all its keys. A write joins all its
-lines at the same moment, so the oldest write is always first in each of them, and can't deadlock.
+submitted, and a write waits until it is first in the lines of all its keys. This can't deadlock,
+because the lines and the queues of large writes are all in order of arrival.
 """
 
 import asyncio
@@ -210,7 +210,7 @@ class WriteQueue:
     ) -> Reply:
         """Submit a write after the earlier writes of its keys, and return the node's reply.
 
-        A large write then also waits for the lock or for a slot, and holds it until its commit.
+        A large write also needs the lock or a slot, its `gate`, which it holds until its commit.
         """
         if not self._open or self._large_bytes >= LARGE_WAITING * _LIMITS.batch_bytes:
             raise self._refusal()
@@ -221,11 +221,13 @@ class WriteQueue:
         is_batch = not small and len(writes) > 1
         gate = nullcontext() if small else self._large_lock if is_batch else self._large_value_slots
         try:
-            for key in keys:
-                while next(iter(self._lines[key])) is not turn:
-                    turn.clear()
-                    await turn.wait()
+            # Queue for the gate first. Otherwise, each write of a busy key would join that queue
+            # only after the previous one had left it, and wait for many writes that came later.
             async with gate:
+                for key in keys:
+                    while next(iter(self._lines[key])) is not turn:
+                        turn.clear()
+                        await turn.wait()
                 if is_batch:
                     await self._let_links_drain(PAUSE * weight / _LIMITS.batch_bytes)
                 request = self._submit_batch(writes, copies)

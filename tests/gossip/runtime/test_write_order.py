@@ -107,6 +107,22 @@ async def test_small_writes_stop_waiting_once_batch_of_their_key_is_submitted(wr
     assert [list(event.writes) for event in writers.submitted[1:]] == [batch, earlier, later]
 
 
+async def test_batches_that_share_key_are_not_overtaken_by_later_batches(writers):
+    batches = [batch_of("a", "hot"), batch_of("b", "hot"), batch_of("c"), batch_of("d", "hot")]
+    for batch in batches:
+        writers.start(batch)
+    await writers.finish()
+    assert [list(event.writes) for event in writers.submitted[1:]] == batches
+
+
+async def test_large_values_of_one_key_are_not_overtaken_by_later_large_values(writers):
+    keys = [*"abcdefghij", *["hot"] * 5, *"klmnopqrstuvwxyz"]
+    for key in keys:
+        writers.start([KeyWrite(key, b"1" * (SMALL_VALUE + 1))])
+    await writers.finish()
+    assert [event.writes[0].key for event in writers.submitted[1:]] == keys
+
+
 async def test_cancelled_batch_lets_next_write_of_its_key_continue(writers):
     cancelled = writers.start(batch := batch_of("own", "hot"))
     writers.start(small := [KeyWrite("hot", b"2")])

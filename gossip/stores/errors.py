@@ -1,7 +1,7 @@
 """Errors that say in one line why a database cannot be used, and what to do.
 
-The manual tells users to search for "the database … cannot be used", so every error begins with
-those words.
+The manual tells users to search for "the database … cannot be used", so these errors begin with
+those words. The exception is a database that is only locked for a while.
 """
 
 import os

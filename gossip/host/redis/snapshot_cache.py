@@ -156,7 +156,7 @@ class _Cache:
             if (plain := backend.get(KEY)) is not None and plain != self._plain:
                 # After an upgrade, Redis still has the last snapshot of the stopped worker. Report
                 # another release only if it writes a new snapshot, which shows that it is running.
-                if self._plain is not None or not snapshot.is_foreign(plain):
+                if snapshot.is_foreign(self._plain) or not snapshot.is_foreign(plain):
                     found.append(snapshot.parse(plain))
                 self._plain = plain
 

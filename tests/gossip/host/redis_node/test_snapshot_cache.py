@@ -132,6 +132,7 @@ async def web(monkeypatch):
     monkeypatch.setattr(snapshot_cache, "node_cache", lambda _: backend)
     backend.set("view", {"release": "0.1.0", "at": 1})
     web = WebProcess()
+    web.backend = backend
     with capture_logs() as web.logged:
         polling = asyncio.create_task(snapshot_cache.poll_snapshots(settings.GOSSIP, web))
         await until(lambda: backend.get.call_count > 2)
@@ -144,6 +145,15 @@ async def test_snapshot_of_stopped_worker_of_other_release_is_ignored_silently(w
     assert web.snapshots == []
     caches["node"].set("view", await take(FakeNode()))
     await until(lambda: web.snapshots)
+    assert web.logged == []
+
+
+async def test_last_snapshot_of_other_release_is_ignored_after_one_of_our_release(web):
+    caches["node"].set("view", await take(FakeNode()))
+    await until(lambda: web.snapshots)
+    caches["node"].set("view", {"release": "9.0.0", "at": 2})
+    reads = web.backend.get.call_count
+    await until(lambda: web.backend.get.call_count > reads + 2)
     assert web.logged == []
 
 

@@ -189,7 +189,8 @@ class LeaseElection:
 
     async def _keep(self) -> None:
         while True:
-            await asyncio.sleep(POLL_INTERVAL)
+            # Renew often. Loading keeps the event loop busy, so each step of a renewal is delayed.
+            await asyncio.sleep(POLL_INTERVAL / 2)
             await self._is_ours(self._lease.acquire())
 
     async def _is_ours(self, attempt: Awaitable[bool]) -> bool:

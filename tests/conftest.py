@@ -21,9 +21,9 @@ from gossip.lookup import Lookup
 from gossip.runtime import registry, timers
 from tests.support import system
 from tests.support.marks import quick_subjects
-from tests.support.node_process import NodeProcess
-from tests.support.postgres import Postgres, postgres
-from tests.support.redis_server import PROGRAM, Valkey, valkey
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.postgres import Postgres, postgres
+from tests.support.servers.redis_server import PROGRAM, Valkey, valkey
 
 # Make Hypothesis generate the same examples on every run, so that failures can be reproduced.
 # Disable its time limits, because they measure the machine's load more than the code.

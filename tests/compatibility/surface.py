@@ -32,7 +32,7 @@ from gossip.api.schema import document
 from gossip.conf.variables import VARIABLES
 from gossip.utils.http_errors import EFFECTS, Effect
 from gossipnode.cli.main import application
-from tests.support.manual import MAKEFILES, text_of
+from tests.support.docs.manual import MAKEFILES, text_of
 
 Parts: TypeAlias = dict[str, str | None]
 Surface: TypeAlias = dict[str, Parts]

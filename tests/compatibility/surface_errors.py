@@ -7,7 +7,7 @@ from pathlib import Path
 
 from gossip.api.handler import ApiHandler
 from gossip.testing import memory_node
-from tests.support.asgi import ask, scope
+from tests.support.fakes.asgi import ask, scope
 
 ROOT = Path(__file__).parents[2]
 REQUESTS = (

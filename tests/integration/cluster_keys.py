@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from gossip.conf.cluster_key import read_key
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.node_process import NodeProcess
 
 NOT_ADMITTED = 4401
 

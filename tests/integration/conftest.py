@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 
 from tests.integration.node_settings import SETTINGS
-from tests.support.cluster import Cluster
-from tests.support.manual_shell import CheckoutShell
-from tests.support.multi_process_node import Mixed
-from tests.support.node_process import Launch, NodeProcess
-from tests.support.ports import free_port
+from tests.support.docs.manual_shell import CheckoutShell
+from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.multi_process_node import Mixed
+from tests.support.nodes.node_process import Launch, NodeProcess
 
 
 @pytest.fixture(scope="module")

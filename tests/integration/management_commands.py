@@ -5,7 +5,7 @@ import re
 import sys
 
 from tests.support.child_process import clean_environment, run_command, run_python
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.node_process import NodeProcess
 
 WITHOUT_PRIVILEGE = (
     ("setpriv", "--bounding-set=-dac_override,-dac_read_search") if os.geteuid() == 0 else ()

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.node_process import NodeProcess
 
 SMALL = {"GOSSIP_MAX_STATE_BYTES": "100000"}
 

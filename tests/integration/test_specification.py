@@ -18,12 +18,12 @@ from typing import Any, NamedTuple
 import pytest
 
 from tests.simulation.varied_settings import SPECIFICATION
-from tests.support.frame_recorder import FrameRecorder
-from tests.support.frames import pushed_in
-from tests.support.long_timeouts import LONG_TIMEOUTS
-from tests.support.multi_process_node import PlainNode, ScaledNode
-from tests.support.node_client import Client, Peer, dialed
-from tests.support.ports import free_port
+from tests.support.clients.node_client import Client, Peer, dialed
+from tests.support.core.frames import pushed_in
+from tests.support.network.frame_recorder import FrameRecorder
+from tests.support.network.ports import free_port
+from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
+from tests.support.nodes.multi_process_node import PlainNode, ScaledNode
 from tests.support.waiting import DEADLINE, PROMPTLY, eventually, expired
 
 INTERVAL, HEARTBEAT, SUSPICION, CLEANUP = 0.1, 0.25, 4.0, 4.0

@@ -7,7 +7,7 @@ import yaml
 
 from tests.repository.declared_versions import PYTHONS, pinned, supported
 from tests.simulation import prove_new_seeds
-from tests.support.git_revision import ROOT
+from tests.support.proofs.git_revision import ROOT
 
 
 def test_ci_matrix_covers_every_version_in_classifiers() -> None:

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.manual import MAKEFILES, PAGES, ROOT, name_of
-from tests.support.manual_links import is_current, links
+from tests.support.docs.manual import MAKEFILES, PAGES, ROOT, name_of
+from tests.support.docs.manual_links import is_current, links
 
 INDEX = ROOT / "docs" / "README.md"
 CONTRIBUTORS_INDEX = ROOT / "docs" / "internals" / "README.md"

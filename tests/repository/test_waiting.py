@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually, until
 
 

@@ -12,7 +12,7 @@ from typing import Any
 from gossip.core.effects import NoticeKind
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
-from tests.support import proof
+from tests.support.proofs import proof
 
 NODES = 100
 HOUR = 3_600.0

@@ -19,7 +19,7 @@ from tests.simulation.busy import BusyCluster
 from tests.simulation.clusters import CALM
 from tests.simulation.member_judge import Deadlines, MemberJudge, MemberReport
 from tests.simulation.varied_settings import choose_settings, describe
-from tests.support import proof
+from tests.support.proofs import proof
 
 RIGHT = "right"
 _KEYED = Rules(mode=Admission.REQUIRE, keys=(ClusterKey(b"k" * 32),))

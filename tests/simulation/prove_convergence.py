@@ -11,7 +11,7 @@ from functools import partial
 
 from tests.simulation.acceptance import acceptance
 from tests.simulation.proving import EQUAL, PROVED, prove
-from tests.support.proof import Proof
+from tests.support.proofs.proof import Proof
 
 if __name__ == "__main__":
     proof = Proof("convergence", partial(prove, acceptance), *PROVED, holds=EQUAL, seeds=50)

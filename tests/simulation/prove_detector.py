@@ -7,7 +7,7 @@ import sys
 
 from tests.simulation.detecting import KEPT, prove
 from tests.simulation.proving import PROVED
-from tests.support.proof import Proof
+from tests.support.proofs.proof import Proof
 
 if __name__ == "__main__":
     sys.exit(Proof("detector", prove, *PROVED, holds=KEPT, seeds=20).main())

@@ -15,7 +15,7 @@ from functools import partial
 from tests.simulation.member_faults import FAULTS, RIGHT, prove
 from tests.simulation.proving import PROVED
 from tests.simulation.varied_settings import PROFILES
-from tests.support.proof import Proof
+from tests.support.proofs.proof import Proof
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-from tests.support.git_revision import ROOT, revision
+from tests.support.proofs.git_revision import ROOT, revision
 
 TIME_LIMIT = 1_800
 """The number of seconds after which a seed is stopped and counts as failed."""

@@ -9,7 +9,7 @@ import sys
 
 from tests.simulation.proving import PROVED
 from tests.simulation.sizes import KEPT, USUAL, prove
-from tests.support.proof import Proof
+from tests.support.proofs.proof import Proof
 
 if __name__ == "__main__":
     sys.exit(Proof("sizes", prove, *PROVED, holds=KEPT, seeds=USUAL).main())

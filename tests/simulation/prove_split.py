@@ -7,7 +7,7 @@ import sys
 
 from tests.simulation.proving import PROVED
 from tests.simulation.splitting import ONE, prove
-from tests.support.proof import Proof
+from tests.support.proofs.proof import Proof
 
 if __name__ == "__main__":
     sys.exit(Proof("split", prove, *PROVED, holds=ONE, seeds=1).main())

@@ -16,7 +16,7 @@ from functools import partial
 from tests.simulation.proving import EQUAL, PROVED, prove
 from tests.simulation.troubles import troubles
 from tests.simulation.varied_settings import PROFILES
-from tests.support.proof import Proof
+from tests.support.proofs.proof import Proof
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)

@@ -8,7 +8,7 @@ from gossip.sim.history import Dropped, Evicted
 from gossip.sim.invariants import InvariantBroken
 from gossip.sim.scenario import Scenario
 from tests.simulation.varied_settings import Configure, describe
-from tests.support import proof
+from tests.support.proofs import proof
 
 PROVED = (
     "gossip/conf",

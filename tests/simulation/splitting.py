@@ -10,7 +10,7 @@ from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 from gossip.sim.invariants import InvariantBroken
 from tests.simulation.clusters import parts
-from tests.support import proof
+from tests.support.proofs import proof
 
 NODES = 1_000
 HOUR = 3_600.0

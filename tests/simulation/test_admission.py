@@ -8,7 +8,7 @@ from gossip.core.members.admission_rules import Admission, Rules
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
-from tests.support.core_handshake import KEY, OTHER_KEY, rules
+from tests.support.core.core_handshake import KEY, OTHER_KEY, rules
 
 SUSPECTED = NoticeKind.PEER_SUSPECTED, NoticeKind.PEER_REMOVED
 

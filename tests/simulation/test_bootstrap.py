@@ -13,7 +13,7 @@ from gossip.core.replica.conditions import Absent
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
 from tests.simulation.observations import denied, value, words
-from tests.support.core_handshake import KEY, OTHER_KEY, rules
+from tests.support.core.core_handshake import KEY, OTHER_KEY, rules
 
 
 def running(size: int = 3, **settings) -> Cluster:

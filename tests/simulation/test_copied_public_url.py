@@ -9,7 +9,7 @@ from gossip.conf.loading import load
 from gossip.core.members.admission_rules import Admission, Rules
 from gossip.sim.cluster import Cluster, url_of
 from tests.simulation.observations import denied, reasons, value, words
-from tests.support.core_handshake import KEY, OTHER_KEY, rules
+from tests.support.core.core_handshake import KEY, OTHER_KEY, rules
 
 URL = url_of("n000")
 KEYED = rules(Admission.REQUIRE, KEY)

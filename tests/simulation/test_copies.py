@@ -7,7 +7,7 @@ from gossip.core.events import Copies, KeyWrite, Started, WriteRequested
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.sim.cluster import Cluster
 from gossip.sim.history import WriteCompleted
-from tests.support.core_harness import Subject
+from tests.support.core.core_harness import Subject
 
 
 def started(size: int) -> Cluster:

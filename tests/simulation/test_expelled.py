@@ -9,7 +9,7 @@ from gossip.core.events import Event, ForgetRequested, RulesChanged
 from gossip.core.members.admission_rules import Admission, Rules
 from gossip.sim.cluster import Cluster
 from tests.simulation.clusters import tables
-from tests.support.frames import key_of
+from tests.support.core.frames import key_of
 
 STAYING, NEWCOMER, EXPELLED = ("n000", "n001"), "n002", "n003"
 

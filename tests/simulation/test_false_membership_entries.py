@@ -19,7 +19,7 @@ from gossip.core.wire.encoding import encode_entry, rows
 from gossip.sim.cluster import Cluster, name_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.network import End
-from tests.support.core_handshake import KEY, OTHER_KEY, rules
+from tests.support.core.core_handshake import KEY, OTHER_KEY, rules
 
 pytestmark = pytest.mark.full
 

@@ -17,8 +17,8 @@ from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 from tests.simulation.clusters import CALM, crowd, formed, meshed
 from tests.simulation.talking import Talk
-from tests.support.core_handshake import rules
-from tests.support.frames import key_of
+from tests.support.core.core_handshake import rules
+from tests.support.core.frames import key_of
 
 
 @pytest.fixture(scope="module", params=[5, 20, pytest.param(100, marks=pytest.mark.full)])

@@ -10,7 +10,7 @@ from gossip.core.members.admission_rules import Admission
 from gossip.core.members.redirects import REMEMBERED_FOR
 from gossip.sim.cluster import Cluster, url_of
 from tests.simulation.observations import denied, value, words
-from tests.support.core_handshake import KEY, rules
+from tests.support.core.core_handshake import KEY, rules
 
 PUBLIC_URL = "ws://public.example:3000/ws"
 

@@ -12,7 +12,7 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.host import EPOCH
 from tests.simulation.observations import denied, value, words
-from tests.support.core_handshake import KEY, rules
+from tests.support.core.core_handshake import KEY, rules
 
 GRACE = 120.0
 SETTINGS = {"tombstone_grace": GRACE, "tombstone_look": 10.0, "limits": Limits(tombstones=10)}

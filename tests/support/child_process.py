@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from gossip.conf.variables import VARIABLES
-from tests.support.fork_server import WarmProcess, fits, run_in_fork
+from tests.support.nodes.fork_server import WarmProcess, fits, run_in_fork
 from tests.support.waiting import DEADLINE
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -62,7 +62,7 @@ async def until(condition: Callable[[], object], seconds: float = DEADLINE) -> N
 def expired(awaited: str, seconds: float) -> AssertionError:
     """Return the error for a wait that has run out, with the end of each running node's log."""
     # Imported here, because that module imports this one.
-    from tests.support.node_process import NodeProcess
+    from tests.support.nodes.node_process import NodeProcess
 
     error = AssertionError(f"Waited {seconds:g} seconds in vain for {awaited}")
     for node in list(NodeProcess.running.values()):

@@ -12,8 +12,8 @@ from typing import Any, TypeVar
 from tests.compatibility.interop.double.double import Double
 from tests.compatibility.interop.double.javascript import UNDEFINED
 from tests.compatibility.interop.double.settings import Settings, Timers
-from tests.support.node_client import Client
-from tests.support.node_process import NodeProcess, started
+from tests.support.clients.node_client import Client
+from tests.support.nodes.node_process import NodeProcess, started
 from tests.support.waiting import DEADLINE, eventually
 
 T = TypeVar("T")

@@ -19,9 +19,8 @@ from tempfile import TemporaryDirectory
 
 from gossip.core.limits import Limits
 from tests.compatibility.interop.upgrade_traffic import UpgradeTraffic
-from tests.support import proof
-from tests.support.cluster import Cluster, with_key
-from tests.support.earlier_releases import (
+from tests.support.nodes.cluster import Cluster, with_key
+from tests.support.nodes.earlier_releases import (
     RELEASE_0_3,
     RELEASE_0_5,
     RELEASE_0_6,
@@ -30,6 +29,7 @@ from tests.support.earlier_releases import (
     checkout,
     run_from,
 )
+from tests.support.proofs import proof
 from tests.support.waiting import eventually
 
 CLUSTERS = (

@@ -14,7 +14,7 @@ from websockets.asyncio.server import ServerConnection, serve
 
 from tests.compatibility.interop.double.double import Double
 from tests.compatibility.interop.double.settings import Settings, Timers
-from tests.support.closed_port import CLOSED
+from tests.support.network.closed_port import CLOSED
 from tests.support.waiting import DEADLINE, until
 
 NOWHERE = f"ws://127.0.0.1:{CLOSED}/ws"

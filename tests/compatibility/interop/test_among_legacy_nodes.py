@@ -13,9 +13,9 @@ from tests.compatibility.interop.double.double import Double
 from tests.compatibility.interop.double.settings import Settings, Timers
 from tests.compatibility.interop.mixed import SETTINGS, TIMERS, active, data, running, soon
 from tests.compatibility.interop.raw import NOWHERE
-from tests.support.long_timeouts import LONG_TIMEOUTS
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.network.ports import free_ports
+from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import DEADLINE
 
 BY_DEFAULT = {

@@ -11,9 +11,9 @@ from tests.compatibility.interop.double.double import Double
 from tests.compatibility.interop.double.settings import Settings
 from tests.compatibility.interop.mixed import SETTINGS, TIMERS, active, soon
 from tests.compatibility.interop.raw import NOWHERE
-from tests.support.node_client import Client
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.clients.node_client import Client
+from tests.support.network.ports import free_ports
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import until
 
 Pair = tuple[NodeProcess, NodeProcess]

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.child_process import ROOT, clean_environment, run_python
-from tests.support.cluster import Cluster
-from tests.support.earlier_releases import RELEASE_0_8, RELEASE_0_9, checkout, run_from
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.earlier_releases import RELEASE_0_8, RELEASE_0_9, checkout, run_from
 
 pytestmark = pytest.mark.full
 

@@ -8,11 +8,11 @@ from contextlib import ExitStack
 import pytest
 
 from gossip.core.members.sizes import CROWDED_DEGREE
-from tests.support.closed_port import CLOSED
-from tests.support.earlier_releases import RELEASE_0_3, RELEASE_0_6, checkout, run_from
-from tests.support.node_client import dialed
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.clients.node_client import dialed
+from tests.support.network.closed_port import CLOSED
+from tests.support.network.ports import free_port
+from tests.support.nodes.earlier_releases import RELEASE_0_3, RELEASE_0_6, checkout, run_from
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

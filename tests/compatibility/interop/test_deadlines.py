@@ -11,10 +11,10 @@ import httpx
 import pytest
 
 from gossipnode.client import Client
-from tests.support.earlier_releases import RELEASE_0_2, checkout, run_from
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
-from tests.support.shared_node import url
+from tests.support.network.ports import free_ports
+from tests.support.nodes.earlier_releases import RELEASE_0_2, checkout, run_from
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

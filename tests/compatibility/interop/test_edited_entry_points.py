@@ -5,10 +5,10 @@ import shutil
 import pytest
 
 from tests.support.child_process import ROOT
-from tests.support.earlier_releases import RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, checkout
-from tests.support.node_client import dialed
-from tests.support.node_process import SERVERS, NodeProcess, started
-from tests.support.ports import free_port
+from tests.support.clients.node_client import dialed
+from tests.support.network.ports import free_port
+from tests.support.nodes.earlier_releases import RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, checkout
+from tests.support.nodes.node_process import SERVERS, NodeProcess, started
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import earlier_releases
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.network.ports import free_ports
+from tests.support.nodes import earlier_releases
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

@@ -14,9 +14,9 @@ from tests.compatibility.interop.double.double import Double
 from tests.compatibility.interop.double.settings import Settings
 from tests.compatibility.interop.mixed import SETTINGS, TIMERS, active, data, running, soon
 from tests.compatibility.interop.raw import NOWHERE
-from tests.support.frames import legacy_join
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.core.frames import legacy_join
+from tests.support.network.ports import free_ports
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import until
 
 

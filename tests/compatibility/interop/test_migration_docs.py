@@ -10,11 +10,11 @@ import pytest
 
 from tests.compatibility.interop.double.double import Double
 from tests.compatibility.interop.mixed import SETTINGS, data, legacy, running, soon
-from tests.support.cli_process import Ended, Script
-from tests.support.manual import Command, commands, text_of
-from tests.support.manual_shell import ManualShell
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.clients.cli_process import Ended, Script
+from tests.support.docs.manual import Command, commands, text_of
+from tests.support.docs.manual_shell import ManualShell
+from tests.support.network.ports import free_ports
+from tests.support.nodes.node_process import NodeProcess
 
 pytestmark = pytest.mark.full
 

@@ -28,10 +28,10 @@ from tests.compatibility.interop.mixed import (
     versions,
 )
 from tests.compatibility.interop.raw import NOWHERE, about
-from tests.support.closed_port import CLOSED
-from tests.support.cluster import Cluster
-from tests.support.node_client import Client, dialed
-from tests.support.node_process import Launch
+from tests.support.clients.node_client import Client, dialed
+from tests.support.network.closed_port import CLOSED
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import Launch
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.full, pytest.mark.asyncio(loop_scope="module")]

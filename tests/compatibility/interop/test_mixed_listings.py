@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.support.earlier_releases import RELEASE_0_9, checkout, run_from
-from tests.support.multi_process_node import ScaledNode
+from tests.support.nodes.earlier_releases import RELEASE_0_9, checkout, run_from
+from tests.support.nodes.multi_process_node import ScaledNode
 
 pytestmark = pytest.mark.full
 

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.earlier_releases import RELEASE_0_8, checkout, run_from
-from tests.support.multi_process_node import ScaledNode
-from tests.support.node_client import batch_delete
+from tests.support.clients.node_client import batch_delete
+from tests.support.nodes.earlier_releases import RELEASE_0_8, checkout, run_from
+from tests.support.nodes.multi_process_node import ScaledNode
 
 pytestmark = pytest.mark.full
 

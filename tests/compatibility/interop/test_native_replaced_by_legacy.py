@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from tests.compatibility.interop.mixed import SETTINGS, active, agree, legacy, running, soon
-from tests.support.cluster import Cluster
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess
 
 pytestmark = pytest.mark.full
 

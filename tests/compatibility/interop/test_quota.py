@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from gossipnode.client import Client, StateFull, Write
-from tests.support.cluster import Cluster
-from tests.support.earlier_releases import RELEASE_0_2, checkout, run_from
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.earlier_releases import RELEASE_0_2, checkout, run_from
+from tests.support.nodes.node_process import NodeProcess
 
 pytestmark = pytest.mark.full
 

@@ -19,9 +19,9 @@ from tests.compatibility.interop.mixed import (
     running,
     soon,
 )
-from tests.support.node_client import Client
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.clients.node_client import Client
+from tests.support.network.ports import free_ports
+from tests.support.nodes.node_process import NodeProcess
 
 pytestmark = pytest.mark.full
 

@@ -16,9 +16,9 @@ import pytest_asyncio
 from tests.compatibility.interop.double.double import Double
 from tests.compatibility.interop.double.settings import Settings
 from tests.compatibility.interop.mixed import active, running, soon
-from tests.support.earlier_releases import FORMAT_2, checkout, run_from
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.network.ports import free_ports
+from tests.support.nodes.earlier_releases import FORMAT_2, checkout, run_from
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.full, pytest.mark.asyncio(loop_scope="module")]

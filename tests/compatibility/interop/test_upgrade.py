@@ -6,14 +6,14 @@ from pathlib import Path
 import pytest
 
 from tests.compatibility.interop.upgrade_traffic import UpgradeTraffic
-from tests.support.earlier_releases import (
+from tests.support.network.ports import free_ports
+from tests.support.nodes.earlier_releases import (
     EARLIER_RELEASES,
     checkout,
     create_database_file,
     run_from,
 )
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

@@ -7,19 +7,19 @@ from typing import TypeAlias
 
 import pytest
 
-from tests.support.background_writes import Traffic
-from tests.support.cluster import Cluster
-from tests.support.earlier_releases import (
+from tests.support.clients.background_writes import Traffic
+from tests.support.network.ports import free_ports
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.earlier_releases import (
     RELEASE_0_2,
     RELEASE_0_3,
     checkout,
     create_database_file,
     run_from,
 )
-from tests.support.faketime import LIBRARY, Clock
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
-from tests.support.prefilled_database import fill
+from tests.support.nodes.faketime import LIBRARY, Clock
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.prefilled_database import fill
 from tests.support.waiting import eventually
 
 pytestmark = [

@@ -5,15 +5,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cluster import Cluster
-from tests.support.earlier_releases import (
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.earlier_releases import (
     EARLIER_RELEASES,
     REVISION,
     checkout,
     create_database_file,
     run_from,
 )
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import PROMPTLY, eventually
 
 pytestmark = pytest.mark.full

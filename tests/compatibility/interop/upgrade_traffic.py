@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from tests.support.background_writes import Traffic
-from tests.support.node_client import Client
+from tests.support.clients.background_writes import Traffic
+from tests.support.clients.node_client import Client
 
 
 class UpgradeTraffic(Traffic):

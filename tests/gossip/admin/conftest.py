@@ -7,8 +7,8 @@ from pytest_django import Settings
 
 from gossip.runtime import registry
 from gossip.testing.loop import BackgroundLoop
-from tests.support.api_fixtures import long_timeouts
-from tests.support.fake_node import FakeHandle, FakeNode
+from tests.support.fakes.api_fixtures import long_timeouts
+from tests.support.fakes.fake_node import FakeHandle, FakeNode
 
 __all__ = ["long_timeouts"]
 

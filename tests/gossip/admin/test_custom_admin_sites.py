@@ -15,8 +15,8 @@ from gossip.admin import tables
 from gossip.core.errors import WriteRefused
 from gossip.core.replica.entries import Entry
 from gossip.stores.rows import upsert_entries
-from tests.support.fake_node import FakeNode
-from tests.support.forms import open_form
+from tests.support.clients.forms import open_form
+from tests.support.fakes.fake_node import FakeNode
 
 pytestmark = [pytest.mark.django_db, pytest.mark.urls(__name__)]
 

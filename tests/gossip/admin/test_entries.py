@@ -28,7 +28,7 @@ from gossip.models import NodeRow
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
 from gossip.utils.escaping import visible
-from tests.support.forms import link, messages, open_form, read_form
+from tests.support.clients.forms import link, messages, open_form, read_form
 
 pytestmark = pytest.mark.django_db
 

@@ -9,7 +9,7 @@ from gossip.admin.entries import EntryAdmin
 from gossip.core.replica.entries import Entry
 from gossip.models import EntryRow
 from gossip.stores.rows import upsert_entries
-from tests.support.forms import open_form, read_form
+from tests.support.clients.forms import open_form, read_form
 
 pytestmark = [pytest.mark.django_db, pytest.mark.urls(__name__)]
 

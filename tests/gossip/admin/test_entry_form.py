@@ -11,7 +11,7 @@ from django.test import Client
 from gossip import services
 from gossip.core.replica.entries import Entry
 from gossip.stores.rows import upsert_entries
-from tests.support.forms import link, messages, open_form, read_form
+from tests.support.clients.forms import link, messages, open_form, read_form
 
 pytestmark = pytest.mark.django_db
 
@@ -235,7 +235,7 @@ def test_toggling_plain_text_checkbox_is_logged_only_as_value_change(client, sto
 
 @pytest.mark.parametrize(("permission", "url"), [("add", ADD), ("change", CHANGE)])
 def test_double_click_on_save_writes_once_without_error(store, monkeypatch, permission, url):
-    monkeypatch.setattr("tests.support.fake_node.NOW", int(time.time() * 1_000))
+    monkeypatch.setattr("tests.support.fakes.fake_node.NOW", int(time.time() * 1_000))
     if url == CHANGE:
         store(ORIGINAL)
     form = open_form(logged_in(permission), url)

@@ -16,8 +16,8 @@ from gossip.conf.loading import load
 from gossip.core.errors import Unavailable, WriteRefused, WriteUnconfirmed
 from gossip.stores.rows import upsert_peers
 from gossip.utils.http_errors import HINTS, hint_for
-from tests.support.fake_node import ME, NOW, FakeNode
-from tests.support.forms import link, messages, open_form, read_form
+from tests.support.clients.forms import link, messages, open_form, read_form
+from tests.support.fakes.fake_node import ME, NOW, FakeNode
 
 pytestmark = pytest.mark.django_db
 

@@ -8,8 +8,8 @@ from django.urls import path
 
 from gossip.core.replica.entries import Entry
 from gossip.stores.rows import upsert_entries
-from tests.support.forms import open_form
-from tests.support.manual import python_files
+from tests.support.clients.forms import open_form
+from tests.support.docs.manual import python_files
 
 pytestmark = [pytest.mark.django_db, pytest.mark.urls(__name__)]
 

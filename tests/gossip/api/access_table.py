@@ -1,6 +1,6 @@
 """Requests to each route of the HTTP API, and the tokens that are allowed to make them."""
 
-from tests.support.api_tokens import ANY_TOKEN, ANYBODY, MAY_LIST, UNSCOPED
+from tests.support.clients.api_tokens import ANY_TOKEN, ANYBODY, MAY_LIST, UNSCOPED
 
 PROBES = ("/health", "/healthz", "/readyz", "/ws")
 

@@ -9,7 +9,7 @@ from gossip.api.events import stream
 from gossip.api.handler import ApiHandler
 from gossip.services import ChangeKind
 from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent
-from tests.support.asgi import scope
+from tests.support.fakes.asgi import scope
 from tests.support.waiting import DEADLINE, until
 
 ALL = frozenset(ChangeKind)

@@ -10,7 +10,7 @@ from django.core.handlers.asgi import ASGIHandler
 from gossip.api import throttling
 from gossip.api.handler import BODIES, ApiHandler
 from gossip.project.routers import long_path
-from tests.support.asgi import ask, scope
+from tests.support.fakes.asgi import ask, scope
 from tests.support.waiting import DEADLINE, until
 
 JSON = {"content-type": "application/json"}

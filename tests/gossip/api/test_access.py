@@ -6,10 +6,10 @@ import pytest
 from gossip.api.handler import ApiHandler
 from gossip.api.schema import document
 from gossip.core.replica.entries import Entry
-from tests.support.api_fixtures import Configure
-from tests.support.api_tokens import password
-from tests.support.asgi import ask, scope
-from tests.support.fake_node import FakeNode
+from tests.support.clients.api_tokens import password
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.asgi import ask, scope
+from tests.support.fakes.fake_node import FakeNode
 
 TOKENS = frozenset({"first-token", "second-token"})
 REMOTE = "192.0.2.7"

@@ -7,9 +7,9 @@ from gossip.api.handler import ApiHandler
 from gossip.core.errors import Unavailable
 from gossip.core.replica.entries import Entry
 from gossip.runtime.interfaces import STEP
-from tests.support.asgi import ask, scope
-from tests.support.error_bodies import error_body
-from tests.support.fake_node import FakeNode
+from tests.support.clients.error_bodies import error_body
+from tests.support.fakes.asgi import ask, scope
+from tests.support.fakes.fake_node import FakeNode
 
 OF_THE_NODE = [
     "/gossip/peers",

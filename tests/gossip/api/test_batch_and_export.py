@@ -9,9 +9,9 @@ import pytest
 
 from gossip.api.batches import MAX_BATCH
 from gossip.services import LIMITS
-from tests.support.fake_node import FakeNode
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.fakes.fake_node import FakeNode
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
 
 JSON = {"Content-Type": "application/json"}
 FIRST = {"key": "refused/first", "value": 1}

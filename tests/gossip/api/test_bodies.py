@@ -5,7 +5,7 @@ import gzip
 import httpx
 import pytest
 
-from tests.support.fake_node import FakeNode
+from tests.support.fakes.fake_node import FakeNode
 
 TEXT = '{"key": "k", "value": "é€\\u0000"}'
 VALUE = '"é€\\u0000"'.encode()

@@ -13,7 +13,7 @@ import pytest
 
 from gossip.core.stats import Stats
 from gossip.rpc.snapshot import parse, take
-from tests.support.fake_node import NOW, FakeNode
+from tests.support.fakes.fake_node import NOW, FakeNode
 
 PATHS = ("/gossip/peers?status=all", "/gossip/stats", "/gossip/health", "/metrics", "/")
 WRONG: tuple[object, ...] = (None, -(2**62), 2**62, 2**64, 1e308, "ws://[", [], {"a": "b"})

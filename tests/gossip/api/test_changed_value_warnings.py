@@ -8,7 +8,7 @@ import pytest
 
 from gossip import services
 from gossip.api.warnings import MAX_WARNINGS
-from tests.support.fake_node import NOW, FakeNode
+from tests.support.fakes.fake_node import NOW, FakeNode
 
 JSON = {"Content-Type": "application/json"}
 WAYS = {

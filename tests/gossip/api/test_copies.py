@@ -12,9 +12,9 @@ import pytest
 from gossip import services
 from gossip.core.errors import WriteRefused, WriteUnconfirmed
 from gossip.core.replica.entries import Entry
-from tests.support.api_fixtures import Configure
-from tests.support.error_bodies import error_body
-from tests.support.fake_node import FakeNode
+from tests.support.clients.error_bodies import error_body
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.fake_node import FakeNode
 
 TOKEN = "t" * 32
 KINDS = ("put", "delete", "post", "form", "writes", "entries")

@@ -13,9 +13,9 @@ from gossip.core.errors import WriteRefused, WriteUnanswered
 from gossip.core.replica.entries import Entry
 from gossip.runtime.interfaces import STEP
 from gossip.services import dispatch
-from tests.support.asgi import ask, scope
-from tests.support.error_bodies import error_body
-from tests.support.fake_node import NOW, FakeNode
+from tests.support.clients.error_bodies import error_body
+from tests.support.fakes.asgi import ask, scope
+from tests.support.fakes.fake_node import NOW, FakeNode
 from tests.support.waiting import DEADLINE
 
 JSON = {"Content-Type": "application/json"}

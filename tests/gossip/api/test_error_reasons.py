@@ -23,8 +23,8 @@ from gossip.services import Unavailable
 from gossip.services.batches import STEP
 from gossip.utils.http_errors import EFFECTS, HINTS
 from tests.support.child_process import ROOT
-from tests.support.fake_node import FakeNode
-from tests.support.manual import text_of
+from tests.support.docs.manual import text_of
+from tests.support.fakes.fake_node import FakeNode
 
 TABLE = {
     reason: (statuses.split(", "), effect)

@@ -9,8 +9,8 @@ from gossip.api.handler import ApiHandler
 from gossip.host.application import NodeApplication
 from gossip.utils.asgi import Message, Scope
 from tests.gossip.api.event_clients import parse
-from tests.support.api_fixtures import Configure
-from tests.support.asgi import Answer, ask, scope
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.asgi import Answer, ask, scope
 
 APP = "https://app.example"
 STREAM = "text/event-stream"

@@ -10,8 +10,8 @@ from gossip.core.replica.entries import Entry
 from gossip.runtime.watch import QUEUED
 from gossip.runtime.watchers import WATCHERS
 from tests.gossip.api.event_clients import ALL, browsing, heard, parse
-from tests.support.asgi import ask, scope
-from tests.support.fake_node import ME, NOW, FakeNode
+from tests.support.fakes.asgi import ask, scope
+from tests.support.fakes.fake_node import ME, NOW, FakeNode
 from tests.support.waiting import until
 
 

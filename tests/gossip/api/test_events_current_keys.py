@@ -11,7 +11,7 @@ from gossip.core.replica.entries import Entry
 from gossip.runtime.interfaces import STEP
 from gossip.runtime.watch import QUEUED
 from tests.gossip.api.event_clients import browsing, following, heard
-from tests.support.fake_node import FakeNode
+from tests.support.fakes.fake_node import FakeNode
 from tests.support.waiting import until
 
 

@@ -4,10 +4,10 @@ import httpx
 import pytest
 
 from gossip.api.handler import ApiHandler
-from tests.support.api_fixtures import Configure
-from tests.support.asgi import ask, scope
-from tests.support.error_bodies import error_body
-from tests.support.fake_node import FakeNode
+from tests.support.clients.error_bodies import error_body
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.asgi import ask, scope
+from tests.support.fakes.fake_node import FakeNode
 
 PATHS = {
     "/gossip/peers": "GET, HEAD, OPTIONS",

@@ -6,7 +6,7 @@ import pytest
 from gossip.api.schema import document
 from gossip.core.errors import WriteRefused
 from gossip.core.replica.entries import Entry
-from tests.support.fake_node import FakeNode
+from tests.support.fakes.fake_node import FakeNode
 
 
 @pytest.mark.parametrize(("method", "path"), [("post", ""), ("put", "/{key}")])

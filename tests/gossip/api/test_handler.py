@@ -12,9 +12,9 @@ from gossip.api.parsers import MAX_BODY
 from gossip.api.uploads import LINGER_BYTES, SMALL
 from gossip.core.replica.entries import Entry
 from gossip.utils.asgi import Message
-from tests.support.asgi import ask, scope, stays_connected
-from tests.support.error_bodies import error_body
-from tests.support.fake_node import FakeNode
+from tests.support.clients.error_bodies import error_body
+from tests.support.fakes.asgi import ask, scope, stays_connected
+from tests.support.fakes.fake_node import FakeNode
 from tests.support.waiting import DEADLINE, until
 
 JSON = {"content-type": "application/json"}

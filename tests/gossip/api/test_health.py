@@ -5,9 +5,9 @@ import pytest
 
 from gossip.core.stats import Stats
 from gossip.runtime import registry
-from tests.support.api_fixtures import Configure
-from tests.support.error_bodies import error_body
-from tests.support.fake_node import NOW, FakeHandle, FakeNode
+from tests.support.clients.error_bodies import error_body
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.fake_node import NOW, FakeHandle, FakeNode
 
 
 async def test_health_response_includes_status_peer_counts_and_gossip_statistics(

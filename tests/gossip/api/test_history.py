@@ -4,7 +4,7 @@ import httpx
 import pytest
 
 from gossip.runtime.history import SAMPLE
-from tests.support.fake_node import NOW, FakeNode
+from tests.support.fakes.fake_node import NOW, FakeNode
 
 
 @pytest.fixture(autouse=True)

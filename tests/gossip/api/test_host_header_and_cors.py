@@ -8,10 +8,10 @@ import pytest
 from gossip.api.handler import ApiHandler
 from gossip.api.parsers import MAX_BODY
 from gossip.core.errors import WriteRefused
-from tests.support.api_fixtures import Configure
-from tests.support.asgi import ask, scope
-from tests.support.error_bodies import error_body
-from tests.support.fake_node import FakeNode
+from tests.support.clients.error_bodies import error_body
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.asgi import ask, scope
+from tests.support.fakes.fake_node import FakeNode
 
 APP = "https://app.example"
 ALLOWED = "Access-Control-Allow-Origin"

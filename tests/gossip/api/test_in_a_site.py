@@ -13,9 +13,9 @@ from django.test import AsyncClient
 from gossip import services
 from gossip.api.batches import MAX_BATCH
 from gossip.core.replica.entries import Entry
-from tests.support.asgi import ask, scope
 from tests.support.child_process import checkout_environment, run_python
-from tests.support.fake_node import FakeNode
+from tests.support.fakes.asgi import ask, scope
+from tests.support.fakes.fake_node import FakeNode
 from tests.support.waiting import DEADLINE
 
 GZIP = {"accept-encoding": "gzip"}
@@ -67,7 +67,7 @@ django.setup()
 from django.core.management import call_command
 from django.test import AsyncClient
 from gossip.runtime import registry
-from tests.support.fake_node import NOW, FakeHandle, FakeNode
+from tests.support.fakes.fake_node import NOW, FakeHandle, FakeNode
 
 async def ask(lines):
     fake = FakeNode()

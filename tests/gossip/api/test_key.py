@@ -5,10 +5,10 @@ import pytest
 
 from gossip.api.handler import ApiHandler
 from gossip.core.replica.entries import Entry
-from tests.support.api_fixtures import Configure
-from tests.support.asgi import ask, scope
-from tests.support.error_bodies import error_body
-from tests.support.fake_node import NOW, FakeNode
+from tests.support.clients.error_bodies import error_body
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.asgi import ask, scope
+from tests.support.fakes.fake_node import NOW, FakeNode
 
 JSON = {"content-type": "application/json"}
 

@@ -6,10 +6,10 @@ import httpx
 import pytest
 
 from gossip.conf import load
-from tests.support.api_fixtures import Configure
-from tests.support.fake_node import FakeNode
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.fake_node import FakeNode
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
 
 SAFE = {
     "HOST": "0.0.0.0",

@@ -11,10 +11,10 @@ import pytest
 from gossip.core.user_messages import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.services import LIMITS, LONGEST_WAIT, SendRefused
 from tests.gossip.api.event_clients import browsing, heard, parse
-from tests.support.api_fixtures import Configure
-from tests.support.api_tokens import password
-from tests.support.fake_node import FakeNode
-from tests.support.loop_clock import advance_clock
+from tests.support.clients.api_tokens import password
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.fake_node import FakeNode
+from tests.support.fakes.loop_clock import advance_clock
 from tests.support.waiting import DEADLINE, until
 
 PATH = "/gossip/messages"

@@ -13,7 +13,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from gossip.core.stats import COUNTERS, Stats
 from gossip.runtime.instruments import Histogram, LayerCounts
 from tests.support.child_process import ROOT, run_python
-from tests.support.fake_node import FakeNode
+from tests.support.fakes.fake_node import FakeNode
 from tests.support.system import needs_proc
 
 RENAMED_FIELDS = {

@@ -15,10 +15,10 @@ from gossip.runtime.feed import RING
 from gossip.runtime.watch import QUEUED
 from gossip.runtime.watchers import WATCHERS
 from gossip.services import LIMITS
-from tests.support.api_fixtures import Configure
 from tests.support.child_process import ROOT, run_python
-from tests.support.fake_node import FakeNode
-from tests.support.manual import text_of
+from tests.support.docs.manual import text_of
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.fake_node import FakeNode
 
 OTHERS = {"/api/docs", "/ws"}
 """Paths that the OpenAPI document omits: the Swagger UI page and the WebSocket endpoint."""

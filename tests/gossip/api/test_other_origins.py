@@ -7,10 +7,10 @@ from django.core.handlers.asgi import ASGIHandler
 
 from gossip.api.handler import ApiHandler
 from tests.gossip.api import access_table
-from tests.support import consul_access_table
-from tests.support.api_fixtures import Configure
-from tests.support.asgi import ask, scope
-from tests.support.fake_node import FakeNode
+from tests.support.clients import consul_access_table
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.asgi import ask, scope
+from tests.support.fakes.fake_node import FakeNode
 
 APP = "https://app.example"
 OPEN = (*access_table.PROBES, "/favicon.ico")

@@ -12,7 +12,7 @@ from rest_framework.exceptions import APIException
 
 from gossip.api import parsers
 from gossip.core.replica.canonical_json import parse
-from tests.support.asgi import scope
+from tests.support.fakes.asgi import scope
 
 JSON = {"content-type": "application/json"}
 VALID = rb'{"key":"\u00e9","value":[{"a":"\ud83d\ude00"},-1.5e3,null]}'

@@ -6,8 +6,8 @@ import httpx
 import pytest
 
 from gossip.api.parsers import MAX_BODY
-from tests.support.api_fixtures import Configure
-from tests.support.fake_node import FakeNode
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.fake_node import FakeNode
 
 FORM = "application/x-www-form-urlencoded"
 HEADERS = {"Content-Type": FORM, "Authorization": "Bearer writer"}

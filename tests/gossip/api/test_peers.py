@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from gossip.core.legacy.state_sync import OWN_RECORD
-from tests.support.fake_node import NOW, FakeNode
+from tests.support.fakes.fake_node import NOW, FakeNode
 
 SEEN = "2026-11-22T06:03:21.824Z"
 

@@ -5,7 +5,7 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.support.fake_node import FakeNode
+from tests.support.fakes.fake_node import FakeNode
 
 
 async def groups(client: httpx.AsyncClient, query: str = "") -> dict[str, Any]:

@@ -9,7 +9,7 @@ from gossip import services
 from gossip.api.urls import VIEWS
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.export_lines import MOST_OTHERS
-from tests.support.fake_node import NOW, FakeNode
+from tests.support.fakes.fake_node import NOW, FakeNode
 
 JSON = {"Content-Type": "application/json"}
 UNRELATED = "&".join(

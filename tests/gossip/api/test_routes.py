@@ -18,15 +18,15 @@ from gossip.conf.tokens import tokens_file
 from gossip.core.replica.entries import Entry
 from gossip.utils.asgi import Message
 from tests.gossip.api.access_table import PROBES, REQUESTS, WRITE
-from tests.support.api_fixtures import Configure
-from tests.support.api_tokens import (
+from tests.support.clients.api_tokens import (
     ANYBODY,
     UNKNOWN,
     table,
     tokens,
 )
-from tests.support.asgi import ask, scope, stays_connected
-from tests.support.fake_node import FakeNode
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.asgi import ask, scope, stays_connected
+from tests.support.fakes.fake_node import FakeNode
 from tests.support.waiting import DEADLINE, eventually
 
 __all__ = ["tokens"]

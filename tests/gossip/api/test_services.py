@@ -22,7 +22,7 @@ from gossip.services import (
     UnknownMember,
     dispatch,
 )
-from tests.support.fake_node import NOW, FakeNode
+from tests.support.fakes.fake_node import NOW, FakeNode
 from tests.support.waiting import until
 
 

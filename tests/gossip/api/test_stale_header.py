@@ -6,8 +6,8 @@ import pytest
 from gossip.api import events, messages
 from gossip.core.replica.entries import Entry
 from gossip.services import ChangeKind
-from tests.support.api_fixtures import Configure
-from tests.support.fake_node import FakeNode
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.fake_node import FakeNode
 
 LISTINGS = ("/gossip/data", "/gossip/state", "/gossip/export")
 OTHERS = ("/gossip/data/k", "/gossip/data/none", "/gossip/peers", "/p2p/peers", "/gossip/health")

@@ -5,8 +5,8 @@ import httpx
 from gossip.api.handler import ApiHandler
 from gossip.core.replica.entries import Entry
 from gossip.runtime.interfaces import STEP
-from tests.support.asgi import ask, scope
-from tests.support.fake_node import FakeNode
+from tests.support.fakes.asgi import ask, scope
+from tests.support.fakes.fake_node import FakeNode
 
 
 async def test_the_state_lists_entries_and_tombstones_with_their_versions(

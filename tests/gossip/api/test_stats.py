@@ -7,7 +7,7 @@ import msgspec
 from django.conf import settings
 
 from gossip.core.stats import COUNTERS, Stats, camel_case
-from tests.support.fake_node import NOW, FakeNode
+from tests.support.fakes.fake_node import NOW, FakeNode
 
 
 async def test_stats_begin_with_the_seven_fields_that_legacy_nodes_also_return(

@@ -6,8 +6,8 @@ import httpx
 import pytest
 
 from gossip.services import WriteRefused
-from tests.support.api_fixtures import Configure
-from tests.support.fake_node import FakeNode
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.fake_node import FakeNode
 
 
 async def found(client: httpx.AsyncClient, query: str) -> list[str]:

@@ -18,13 +18,13 @@ from gossip.conf.tokens import TokensFile, tokens_file
 from gossip.core.errors import ConfigurationError
 from gossip.core.replica.entries import Entry
 from tests.gossip.api.event_clients import Browser, following, heard
-from tests.support.api_fixtures import Configure
-from tests.support.api_tokens import table
-from tests.support.asgi import scope
-from tests.support.fake_node import FakeNode
-from tests.support.multi_process_node import ScaledNode
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.clients.api_tokens import table
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.asgi import scope
+from tests.support.fakes.fake_node import FakeNode
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import ScaledNode
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import DEADLINE, eventually, until
 
 SHOP = table("shop", 'read = ["d/", "b/", "b/2"]\nwrite = ["f/"]\nlisten = ["sign"]')

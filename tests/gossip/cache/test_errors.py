@@ -12,8 +12,8 @@ from gossip import services
 from gossip.cache import GossipCache, writes
 from gossip.runtime import registry
 from gossip.testing.engine import MemoryEngine
-from tests.support.fake_node import FakeNode
-from tests.support.runtime_fakes import MemoryJournal
+from tests.support.fakes.fake_node import FakeNode
+from tests.support.fakes.runtime_fakes import MemoryJournal
 from tests.support.waiting import DEADLINE, until
 
 cache = GossipCache("", {"KEY_PREFIX": "p"})

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from pytest_django import Settings
 
-from tests.support.manual import code_blocks, python_files, text_of
+from tests.support.docs.manual import code_blocks, python_files, text_of
 
 PAGE = "docs/reference/cache.md"
 

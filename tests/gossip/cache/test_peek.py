@@ -18,7 +18,7 @@ from gossip.runtime import registry
 from gossip.runtime.driver import Driver
 from gossip.runtime.in_process import InProcessNode
 from gossip.testing.resettable import ResettableNode
-from tests.support.runtime_fakes import MemoryJournal, ScriptedNode, no_fetcher
+from tests.support.fakes.runtime_fakes import MemoryJournal, ScriptedNode, no_fetcher
 
 
 @contextmanager

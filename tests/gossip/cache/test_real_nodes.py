@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from tests.gossip.cache.site.process import Site
-from tests.support.node_client import Client
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.clients.node_client import Client
+from tests.support.network.ports import free_ports
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 PROGRAM = """

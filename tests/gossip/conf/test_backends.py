@@ -22,9 +22,9 @@ from gossip.conf.backends import caches_of, channel_layer_of
 from gossip.core.errors import ConfigurationError
 from gossip.host.redis.backends import node_cache, open_layer, reconfigure
 from gossip.host.redis.cache import LARGEST
-from tests.support.certificate import certified
-from tests.support.redis_server import Valkey, replicated, valkey
-from tests.support.tls_proxy import tls_before
+from tests.support.network.tls_proxy import tls_before
+from tests.support.servers.certificate import certified
+from tests.support.servers.redis_server import Valkey, replicated, valkey
 from tests.support.waiting import DEADLINE, eventually, until
 
 # Ignore unclosed sockets. Neither Django's cache nor channels-redis with Sentinels can close all of

@@ -17,8 +17,8 @@ from gossip.core.errors import ConfigurationError
 from gossip.stores.identity import resolve
 from gossip.transport.tls import PeerTls, server_tls
 from gossipnode.client import BadRequest, Client
-from tests.support.certificate import certified
 from tests.support.child_process import ROOT, run_python
+from tests.support.servers.certificate import certified
 
 RNG = random.Random(1)
 BODY = base64.b64encode(RNG.randbytes(120)).decode()

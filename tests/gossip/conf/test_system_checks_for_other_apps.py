@@ -11,8 +11,8 @@ from django.core.checks import run_checks
 from pytest_django import Settings
 
 from tests.support.child_process import ROOT, clean_environment, run_python
-from tests.support.manual import python_files
-from tests.support.redis_server import valkey
+from tests.support.docs.manual import python_files
+from tests.support.servers.redis_server import valkey
 
 OURS = {"BACKEND": "gossip.cache.GossipCache"}
 LOCAL = {"BACKEND": "django.core.cache.backends.locmem.LocMemCache"}

@@ -21,10 +21,10 @@ from structlog.testing import capture_logs
 
 from gossip import checks, services
 from gossip.testing import memory_node
-from tests.support.manual import python_files
-from tests.support.ports import free_port
-from tests.support.raw_sockets import listens
-from tests.support.temporary_projects import Project
+from tests.support.clients.raw_sockets import listens
+from tests.support.docs.manual import python_files
+from tests.support.network.ports import free_port
+from tests.support.sites.temporary_projects import Project
 from tests.support.waiting import eventually
 
 (MANUAL,) = python_files("docs/django/constance.md", "settings.py")

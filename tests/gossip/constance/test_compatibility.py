@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.support import earlier_releases
-from tests.support.temporary_projects import Project
+from tests.support.nodes import earlier_releases
+from tests.support.sites.temporary_projects import Project
 
 RELEASE_0_9 = "01b7541b"
 """Version 0.9.0, which escapes every non-ASCII character in a setting."""
@@ -17,7 +17,7 @@ import django, random
 django.setup()
 import gossip
 from constance import codecs, config
-from tests.support.constance_comparison import FRAGMENTS, GENERATORS
+from tests.support.sites.constance_comparison import FRAGMENTS, GENERATORS
 rng = random.Random(0)
 values = [*FRAGMENTS, "".join(FRAGMENTS)]
 values += [make(rng) for kind, make in GENERATORS.items() if kind != "NONE" for _ in range(5)]
@@ -44,7 +44,7 @@ def site(tmp_path):
 def test_generated_operations_give_same_results_as_database_backend(site):
     code, output = site.python("-m", "django", "migrate")
     assert code == 0, output
-    code, output = site.python("-m", "tests.support.constance_comparison", "3", "100")
+    code, output = site.python("-m", "tests.support.sites.constance_comparison", "3", "100")
     assert code == 0, output
     assert "compared 300 operations" in output
 

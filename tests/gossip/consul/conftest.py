@@ -4,9 +4,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.support.api_fixtures import client, configure, fake, node
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.fakes.api_fixtures import client, configure, fake, node
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
 
 __all__ = ["client", "configure", "fake", "node"]
 

@@ -12,11 +12,11 @@ from django.urls import include, path, resolve
 from gossip.api.parsers import MAX_BODY
 from gossip.consul import urls
 from gossip.core.replica.entries import Entry
-from tests.support.api_fixtures import Configure
-from tests.support.api_tokens import ANYBODY, UNKNOWN, tokens
-from tests.support.asgi import ask, scope
-from tests.support.consul_access_table import REQUESTS, WRITES
-from tests.support.fake_node import NOW, FakeNode
+from tests.support.clients.api_tokens import ANYBODY, UNKNOWN, tokens
+from tests.support.clients.consul_access_table import REQUESTS, WRITES
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.asgi import ask, scope
+from tests.support.fakes.fake_node import NOW, FakeNode
 
 __all__ = ["tokens"]
 

@@ -11,9 +11,9 @@ import pytest
 
 from tests.gossip.consul.programs import running
 from tests.support.child_process import ROOT
-from tests.support.node_client import Answer, Client
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.clients.node_client import Answer, Client
+from tests.support.network.ports import free_ports
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

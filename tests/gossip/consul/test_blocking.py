@@ -17,12 +17,12 @@ from gossip.consul import blocking
 from gossip.core.replica.entries import Entry
 from gossip.runtime import watchers
 from gossip.runtime.interfaces import STEP
-from tests.support.api_fixtures import Configure
-from tests.support.api_tokens import tokens
-from tests.support.asgi import scope
-from tests.support.consul_access_table import READS
-from tests.support.fake_node import NOW, FakeNode
-from tests.support.loop_clock import advance_clock
+from tests.support.clients.api_tokens import tokens
+from tests.support.clients.consul_access_table import READS
+from tests.support.fakes.api_fixtures import Configure
+from tests.support.fakes.asgi import scope
+from tests.support.fakes.fake_node import NOW, FakeNode
+from tests.support.fakes.loop_clock import advance_clock
 from tests.support.waiting import DEADLINE, until
 
 __all__ = ["tokens"]

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from gossip.core.stats import MemberFilter, MemberView
 from gossip.testing.engine import diff_members
-from tests.support.fake_node import NOW, FakeNode
+from tests.support.fakes.fake_node import NOW, FakeNode
 from tests.support.waiting import PROMPTLY, until
 
 

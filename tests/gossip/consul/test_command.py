@@ -8,7 +8,7 @@ import pytest
 
 from tests.gossip.consul.programs import environment, running
 from tests.support.child_process import run_command
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.system import program
 from tests.support.waiting import eventually
 

@@ -5,7 +5,7 @@ import pytest
 from gossip import services
 from gossip.core.replica.entries import Entry
 from gossip.runtime.interfaces import STEP
-from tests.support.counting_node import CountingNode
+from tests.support.fakes.counting_node import CountingNode
 
 
 @pytest.fixture

@@ -13,13 +13,13 @@ from pathlib import Path
 import pytest
 
 from tests.support.child_process import BackgroundProcess
-from tests.support.cli_process import COMMAND
-from tests.support.cluster import Cluster
-from tests.support.manual import commands, fenced_blocks, text_of
-from tests.support.manual_shell import ManualShell
-from tests.support.node_client import Client
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.clients.cli_process import COMMAND
+from tests.support.clients.node_client import Client
+from tests.support.docs.manual import commands, fenced_blocks, text_of
+from tests.support.docs.manual_shell import ManualShell
+from tests.support.network.ports import free_ports
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.system import program
 from tests.support.waiting import PROMPTLY, eventually
 

@@ -4,8 +4,8 @@ import httpx
 import pytest
 
 from gossip.core.replica.entries import Entry
-from tests.support.consul_access_table import READS
-from tests.support.fake_node import FakeNode
+from tests.support.clients.consul_access_table import READS
+from tests.support.fakes.fake_node import FakeNode
 
 IGNORED = (
     "pretty&pretty&near=_agent&merge-central-config&stale&max_stale=5s&leader&consistent&cached"

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from consul import Consul, ConsulException
 
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.node_process import NodeProcess
 
 
 @pytest.fixture

@@ -11,14 +11,14 @@ import pytest
 
 from gossip.consul import blocking
 from gossip.host.process import raise_limit
-from tests.support.cluster import Cluster
-from tests.support.event_streams import read_until, watchers
-from tests.support.multi_process_node import ScaledNode
-from tests.support.node_client import Client
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port, free_ports
-from tests.support.raw_sockets import get, opened, read_answer
-from tests.support.stalled_clients import connect, peak, wait_until_idle
+from tests.support.clients.event_streams import read_until, watchers
+from tests.support.clients.node_client import Client
+from tests.support.clients.raw_sockets import get, opened, read_answer
+from tests.support.clients.stalled_clients import connect, peak, wait_until_idle
+from tests.support.network.ports import free_port, free_ports
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.multi_process_node import ScaledNode
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 INDEX = "X-Consul-Index"

@@ -20,8 +20,8 @@ from gossip.core.replica.entries import MOST_AHEAD, Entry
 from gossip.core.wire.ciphers import KeyPair
 from gossip.core.wire.decoding import decode
 from gossip.core.wire.messages import Body, Exchange, Join, Unknown
-from tests.support.frames import packed
-from tests.support.manual import code_blocks, text_of
+from tests.support.core.frames import packed
+from tests.support.docs.manual import code_blocks, text_of
 
 DOCUMENT = text_of("docs/internals/protocol.md")
 _TEXT = "".join(code_blocks(DOCUMENT, "json"))

@@ -3,8 +3,8 @@
 import pytest
 
 from gossip.core.context import CloseCode
-from tests.support.core_harness import Subject, closed, kinds
-from tests.support.frames import exchange
+from tests.support.core.core_harness import Subject, closed, kinds
+from tests.support.core.frames import exchange
 
 
 def with_silent_peer(timeout: float) -> Subject:

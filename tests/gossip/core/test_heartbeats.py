@@ -7,8 +7,8 @@ import pytest
 
 from gossip.core.effects import Send
 from gossip.core.events import LinkBlocked, LinkId
-from tests.support.core_harness import Subject, kinds
-from tests.support.frames import exchange, message
+from tests.support.core.core_harness import Subject, kinds
+from tests.support.core.frames import exchange, message
 
 PATIENT = {"suspicion_timeout": 1e6}
 """Settings that disable the idle timeout, because the peers in these tests never send anything."""

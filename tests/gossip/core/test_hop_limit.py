@@ -3,8 +3,8 @@
 import pytest
 
 from gossip.core.events import StopRequested
-from tests.support.core_harness import hops, mesh, sent
-from tests.support.frames import entry, row, rows, sync
+from tests.support.core.core_harness import hops, mesh, sent
+from tests.support.core.frames import entry, row, rows, sync
 
 
 @pytest.mark.parametrize(("most", "left"), [(1, []), (2, [0]), (4, [2])])

@@ -18,7 +18,7 @@ from gossip.core.events import (
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberFilter
-from tests.support.core_harness import (
+from tests.support.core.core_harness import (
     ME,
     Subject,
     closed,
@@ -29,8 +29,8 @@ from tests.support.core_harness import (
     replies,
     sent,
 )
-from tests.support.frames import WALL, join, key_of, message, record, row, sync, wire
-from tests.support.member_table import (
+from tests.support.core.frames import WALL, join, key_of, message, record, row, sync, wire
+from tests.support.core.member_table import (
     GONE,
     death,
     deliver_rows,

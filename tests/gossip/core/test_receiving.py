@@ -7,7 +7,7 @@ import pytest
 
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
-from tests.support.core_harness import (
+from tests.support.core.core_harness import (
     Subject,
     closed,
     kinds,
@@ -18,7 +18,7 @@ from tests.support.core_harness import (
     sent,
     stored,
 )
-from tests.support.frames import (
+from tests.support.core.frames import (
     MOVED,
     WALL,
     Frame,

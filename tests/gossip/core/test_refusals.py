@@ -8,8 +8,8 @@ import pytest
 from gossip.core.effects import Effect, Notice
 from gossip.core.events import Fetched
 from gossip.core.limits import Limits
-from tests.support.core_harness import BOOTSTRAP, Subject, bootstrapped, mesh
-from tests.support.frames import Frame, exchange, heartbeat, legacy_join, message
+from tests.support.core.core_harness import BOOTSTRAP, Subject, bootstrapped, mesh
+from tests.support.core.frames import Frame, exchange, heartbeat, legacy_join, message
 
 DEEP = json.loads("[" * 40 + "]" * 40)
 

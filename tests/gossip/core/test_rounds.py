@@ -1,7 +1,7 @@
 """The timing of gossip rounds."""
 
-from tests.support.core_harness import Subject
-from tests.support.frames import join
+from tests.support.core.core_harness import Subject
+from tests.support.core.frames import join
 
 
 def test_node_runs_one_round_per_interval():

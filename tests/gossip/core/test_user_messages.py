@@ -17,9 +17,9 @@ from gossip.core.user_messages.inbound import FRESH
 from gossip.core.user_messages.outbound import signed_text
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_POSTED, Ack, Post, Round
-from tests.support import core_handshake
-from tests.support.core_harness import ME, Subject, closed, notices, sent
-from tests.support.frames import WALL, Frame, key_of, record, row, rows
+from tests.support.core import core_handshake
+from tests.support.core.core_harness import ME, Subject, closed, notices, sent
+from tests.support.core.frames import WALL, Frame, key_of, record, row, rows
 
 ABLE: dict[str, Any] = {"capabilities": (NATIVE, CAPABILITY), "started": WALL}
 LONG = b'"%b"' % (b"x" * 100_000)

@@ -9,8 +9,8 @@ from gossip.core.replica.entries import Entry
 from gossip.dashboard import folders, queries
 from gossip.dashboard.queries import ROWS, PageParams
 from gossip.runtime.interfaces import STEP
-from tests.support.counting_node import CountingNode
-from tests.support.fake_node import NOW, FakeNode
+from tests.support.fakes.counting_node import CountingNode
+from tests.support.fakes.fake_node import NOW, FakeNode
 
 
 async def all_pages(query: PageParams) -> list[str]:

@@ -3,7 +3,7 @@ from django.http import QueryDict
 
 from gossip.dashboard import queries
 from gossip.dashboard.queries import ROWS, TEXT, PageParams
-from tests.support.fake_node import NOW, FakeNode
+from tests.support.fakes.fake_node import NOW, FakeNode
 
 
 def test_query_string_round_trips_through_parse_and_link() -> None:

@@ -20,7 +20,7 @@ from gossip.dashboard.texts import REASONS, REFUSED, STALE
 from gossip.dashboard.views import PIPS
 from gossip.runtime.history import SAMPLE, Sample
 from gossip.utils.health_advice import OTHER, STATUSES
-from tests.support.fake_node import ME, NOW, FakeNode
+from tests.support.fakes.fake_node import ME, NOW, FakeNode
 
 PROJECT = Path(apps.__file__).parents[1]
 HOSTILE = "\"><script>alert('1')</script>&amp;<img src=x onerror=alert(1)>"

@@ -7,7 +7,7 @@ import pytest
 
 from gossip.host.asgi_wrappers import Lazy
 from gossip.utils.asgi import Application, Receive, Scope, Send
-from tests.support.asgi import ask, scope
+from tests.support.fakes.asgi import ask, scope
 from tests.support.waiting import DEADLINE
 
 

@@ -6,9 +6,9 @@ import sys
 import pytest
 
 from tests.support.child_process import BackgroundProcess, checkout_environment, run_command
-from tests.support.network_namespace import in_own_network, skip_without_own_network
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.network_namespace import in_own_network, skip_without_own_network
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
 
 APPLICATION = "gossipnode.asgi:application"
 REFUSAL = "listen on 0.0.0.0, which other machines may be able to reach, but HOST is 127.0.0.1"

@@ -5,11 +5,11 @@ from http.client import HTTPResponse
 
 import pytest
 
-from tests.support.nginx import nginx
-from tests.support.node_process import Launch, NodeProcess
-from tests.support.ports import free_port
-from tests.support.raw_sockets import HANDSHAKE, get, opened
-from tests.support.tls_client import TlsClient
+from tests.support.clients.raw_sockets import HANDSHAKE, get, opened
+from tests.support.clients.tls_client import TlsClient
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import Launch, NodeProcess
+from tests.support.servers.nginx import nginx
 
 WRONG_HEADERS = [
     b"Daphne-Root-Path: /x",

@@ -8,10 +8,8 @@ from collections.abc import Iterator
 import pytest
 from websockets.sync.client import connect
 
-from tests.support.certificate import certified
 from tests.support.child_process import BackgroundProcess, checkout_environment
-from tests.support.ports import free_ports
-from tests.support.raw_sockets import (
+from tests.support.clients.raw_sockets import (
     get,
     header_of_frame,
     listens,
@@ -20,6 +18,8 @@ from tests.support.raw_sockets import (
     read_to_end,
     upgraded,
 )
+from tests.support.network.ports import free_ports
+from tests.support.servers.certificate import certified
 from tests.support.waiting import DEADLINE, eventually
 
 APPLICATION = """

@@ -10,7 +10,7 @@ import pytest
 
 from gossip.utils.unix_sockets import connected_socket
 from tests.support.child_process import BackgroundProcess, checkout_environment, run_command
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
 from tests.support.waiting import eventually
 
 IN_USE = "Another process is using"

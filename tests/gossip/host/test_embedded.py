@@ -18,10 +18,10 @@ from gossip.host import embedded
 from gossip.runtime import registry
 from gossip.utils.process_detection import is_tested
 from tests.support.child_process import ROOT, BackgroundProcess, checkout_environment
+from tests.support.clients.raw_sockets import get, opened, read_to_end, request
 from tests.support.marks import mostly_full
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.raw_sockets import get, opened, read_to_end, request
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 APPLICATION = "tests.gossip.host.site.asgi:application"

@@ -14,10 +14,10 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.support.certificate import certified
 from tests.support.child_process import ROOT, BackgroundProcess, checkout_environment, run_python
-from tests.support.ports import free_port
-from tests.support.raw_sockets import link, opened, request
+from tests.support.clients.raw_sockets import link, opened, request
+from tests.support.network.ports import free_port
+from tests.support.servers.certificate import certified
 from tests.support.waiting import PROMPTLY, eventually
 
 APPLICATION = "gossipnode.asgi:application"

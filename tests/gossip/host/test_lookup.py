@@ -15,10 +15,10 @@ import pytest
 
 from tests.support.child_process import BackgroundProcess
 from tests.support.marks import mostly_full
-from tests.support.node_process import NodeProcess, suspend
-from tests.support.ports import free_port
-from tests.support.python_process import Shell
-from tests.support.temporary_projects import ADMIN, Project
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess, suspend
+from tests.support.sites.python_process import Shell
+from tests.support.sites.temporary_projects import ADMIN, Project
 from tests.support.waiting import eventually
 
 WRITE = "services.set('k', {}).data"

@@ -6,8 +6,8 @@ import sys
 import pytest
 
 from tests.support.child_process import BackgroundProcess, checkout_environment
-from tests.support.ports import free_port
-from tests.support.raw_sockets import HANDSHAKE, get, listens, opened, read_answer
+from tests.support.clients.raw_sockets import HANDSHAKE, get, listens, opened, read_answer
+from tests.support.network.ports import free_port
 from tests.support.waiting import PROMPTLY, eventually
 
 APPLICATION = """

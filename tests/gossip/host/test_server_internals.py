@@ -10,9 +10,9 @@ import pytest
 from gossip.core.errors import ConfigurationError
 from gossip.host.servers.server_internals import DAPHNE, TESTED, UVICORN, Needs, check
 from tests.support.child_process import ROOT, BackgroundProcess
-from tests.support.multi_process_node import Worker
-from tests.support.node_process import Launch, NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import Worker
+from tests.support.nodes.node_process import Launch, NodeProcess
 
 OVERRIDES = """
 import asyncio, django

@@ -11,12 +11,8 @@ from pathlib import Path
 import pytest
 
 from gossip.runtime.websocket import MESSAGE_LIMIT, UNPROVEN_LIMIT
-from tests.support.cluster import with_key
-from tests.support.frames import key_of
-from tests.support.node_client import dialed, frame
-from tests.support.node_process import SERVERS, Launch, NodeProcess
-from tests.support.ports import free_port
-from tests.support.raw_sockets import (
+from tests.support.clients.node_client import dialed, frame
+from tests.support.clients.raw_sockets import (
     HANDSHAKE,
     ask,
     get,
@@ -27,6 +23,10 @@ from tests.support.raw_sockets import (
     read_to_end,
     upgraded,
 )
+from tests.support.core.frames import key_of
+from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import with_key
+from tests.support.nodes.node_process import SERVERS, Launch, NodeProcess
 from tests.support.waiting import eventually
 
 MEBIBYTE = 1_048_576

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from gossip.host import process
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.stalled_clients import connect, peak, wait_until_idle
+from tests.support.clients.stalled_clients import connect, peak, wait_until_idle
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
 
 pytestmark = pytest.mark.full
 

@@ -12,9 +12,9 @@ from django.test import override_settings
 from gossip import apps
 from gossip.host.static_files import AT_ONCE, StaticFiles
 from gossip.utils.asgi import Receive, Scope, Send
-from tests.support.asgi import Answer, ask, scope
+from tests.support.fakes.asgi import Answer, ask, scope
 from tests.support.marks import mostly_full
-from tests.support.temporary_projects import Project
+from tests.support.sites.temporary_projects import Project
 from tests.support.waiting import DEADLINE
 
 ICON = b"/static/gossip/icon.svg"

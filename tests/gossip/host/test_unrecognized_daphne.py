@@ -6,8 +6,8 @@ from pathlib import Path
 import daphne
 
 from tests.support.child_process import BackgroundProcess
-from tests.support.node_process import Launch, NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import Launch, NodeProcess
 
 
 def test_renamed_daphne_cli_prevents_startup(tmp_path):

@@ -23,11 +23,11 @@ from gossip.runtime.problems import process_problems
 from gossip.transport import tls
 from gossip.utils.asgi import Receive, Scope, Send
 from tests.support import waiting
-from tests.support.certificate import certified
-from tests.support.loop_clock import advance_clock
-from tests.support.node_process import sockets
-from tests.support.ports import free_port
-from tests.support.raw_sockets import HANDSHAKE, get, header_of_frame
+from tests.support.clients.raw_sockets import HANDSHAKE, get, header_of_frame
+from tests.support.fakes.loop_clock import advance_clock
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import sockets
+from tests.support.servers.certificate import certified
 from tests.support.waiting import DEADLINE, PROMPTLY
 
 SHORT = 0.3

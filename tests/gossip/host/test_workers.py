@@ -18,10 +18,10 @@ from gossip.conf.cluster_key import new_key, write_key
 from gossip.core.errors import Unavailable
 from gossip.host.redis.server import SOCKET
 from gossip.scaled import attached
-from tests.support.multi_process_node import Worker
-from tests.support.node_process import Launch, NodeProcess, started
-from tests.support.ports import free_port, free_ports
-from tests.support.redis_server import Valkey
+from tests.support.network.ports import free_port, free_ports
+from tests.support.nodes.multi_process_node import Worker
+from tests.support.nodes.node_process import Launch, NodeProcess, started
+from tests.support.servers.redis_server import Valkey
 from tests.support.waiting import PROMPTLY, eventually
 
 

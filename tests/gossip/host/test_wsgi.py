@@ -19,11 +19,11 @@ from django.core.handlers.wsgi import WSGIHandler
 import gossip
 from gossip.host import wsgi
 from tests.support.child_process import BackgroundProcess, checkout_environment
-from tests.support.manual import python_files
+from tests.support.clients.node_client import Client
+from tests.support.docs.manual import python_files
 from tests.support.marks import mostly_full
-from tests.support.node_client import Client
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 WORKERS = [

@@ -22,7 +22,7 @@ from gossip.signals import (
 )
 from gossip.testing import MemoryNode, memory_node
 from tests.gossip.stores.databases import database_at
-from tests.support.fake_node import FakeHandle, FakeNode
+from tests.support.fakes.fake_node import FakeHandle, FakeNode
 from tests.support.waiting import DEADLINE, until
 
 

@@ -11,12 +11,12 @@ import pytest
 from websockets.sync.client import connect
 
 from tests.support.child_process import run_python
-from tests.support.cluster import Cluster
 from tests.support.marks import mostly_full
-from tests.support.multi_process_node import Worker
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.redis_server import Valkey, valkey
+from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.multi_process_node import Worker
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.redis_server import Valkey, valkey
 from tests.support.waiting import eventually
 
 MEMORY = "channels.layers.InMemoryChannelLayer"

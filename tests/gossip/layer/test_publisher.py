@@ -21,7 +21,7 @@ from gossip.runtime import watch
 from gossip.services import Change, ChangeKind
 from gossip.testing import memory_node
 from gossip.utils.console_messages import describe
-from tests.support.loop_clock import advance_clock
+from tests.support.fakes.loop_clock import advance_clock
 from tests.support.waiting import DEADLINE, until
 
 

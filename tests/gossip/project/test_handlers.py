@@ -21,8 +21,8 @@ from gossip.api.handler import ApiHandler
 from gossip.project import turns
 from gossip.project.handlers import AdminRequest
 from gossip.project.routers import AT_ONCE, LOGINS_AT_ONCE, long_path
-from tests.support.asgi import ask, scope, stays_connected
-from tests.support.loop_clock import advance_clock
+from tests.support.fakes.asgi import ask, scope, stays_connected
+from tests.support.fakes.loop_clock import advance_clock
 from tests.support.waiting import DEADLINE, until
 
 LOGIN = b"/admin/login/"

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from gossip.project.prefix import Prefixed
-from tests.support.asgi import ask, scope
+from tests.support.fakes.asgi import ask, scope
 
 
 async def echo(request: Any, _receive: Any, send: Any) -> None:

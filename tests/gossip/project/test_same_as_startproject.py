@@ -13,11 +13,11 @@ import pytest
 from django.conf import global_settings
 from django.core.management import call_command
 
-from tests.support.admin_browser import NAME, PASSWORD, TOKEN
 from tests.support.child_process import ROOT
-from tests.support.manual import python_files, text_of
-from tests.support.node_process import Launch
-from tests.support.temporary_projects import Checkout
+from tests.support.clients.admin_browser import NAME, PASSWORD, TOKEN
+from tests.support.docs.manual import python_files, text_of
+from tests.support.nodes.node_process import Launch
+from tests.support.sites.temporary_projects import Checkout
 from tests.support.waiting import eventually
 
 SETTINGS = "gossipnode/settings.py"

@@ -14,8 +14,8 @@ from gossip.runtime.interfaces import STEP
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
 from tests.gossip.stores.databases import database_at
-from tests.support.fake_hub import Listening
-from tests.support.fake_node import FakeNode
+from tests.support.fakes.fake_hub import Listening
+from tests.support.fakes.fake_node import FakeNode
 from tests.support.waiting import until
 
 STORED = [Entry(f"k{number:04}", 1, b"0") for number in range(STEP + 2)]

@@ -15,9 +15,9 @@ from gossip.rpc.forwarding import ForwardingHub
 from gossip.rpc.protocol import Worker
 from gossip.rpc.server import Address, RpcServer
 from gossip.runtime.interfaces import OpenLink
-from tests.support.fake_hub import Link, Listening
-from tests.support.fake_node import FakeNode
-from tests.support.ports import free_port
+from tests.support.fakes.fake_hub import Link, Listening
+from tests.support.fakes.fake_node import FakeNode
+from tests.support.network.ports import free_port
 from tests.support.waiting import DEADLINE, until
 
 WRITE = Worker.write, "k", b"1", None, None, None

@@ -10,7 +10,7 @@ from gossip.core.events import KeyWrite
 from gossip.rpc import protocol
 from gossip.rpc.remote import KEPT_STREAMS
 from gossip.runtime.interfaces import STEP
-from tests.support.node_interfaces import same_machine, socket_path
+from tests.support.fakes.node_interfaces import same_machine, socket_path
 from tests.support.waiting import until
 
 __all__ = ["socket_path"]

@@ -25,7 +25,7 @@ from gossip.runtime.watch import ChangeFilter, WatchEnded
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
 from tests.gossip.rpc.fake_worker import STORED, World, alias, world
-from tests.support.fake_node import FakeNode
+from tests.support.fakes.fake_node import FakeNode
 from tests.support.waiting import DEADLINE, until
 
 __all__ = ["alias", "world"]

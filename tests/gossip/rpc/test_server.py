@@ -8,8 +8,8 @@ from structlog.testing import capture_logs
 
 from gossip.rpc.server import SOCKET, RpcServer, serve_locally
 from gossip.utils.unix_sockets import connected_socket
-from tests.support.fake_hub import Listening
-from tests.support.fake_node import FakeNode
+from tests.support.fakes.fake_hub import Listening
+from tests.support.fakes.fake_node import FakeNode
 
 
 async def test_failure_to_create_unix_socket_is_logged_but_not_fatal(

@@ -16,7 +16,7 @@ from gossip.runtime.listeners import Gap, Message, Topics
 from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, WatchEnded, WatchRefused
 from tests.gossip.rpc.fake_worker import World, alias, world
-from tests.support.fake_hub import Listening
+from tests.support.fakes.fake_hub import Listening
 from tests.support.waiting import DEADLINE, until
 
 __all__ = ["alias", "world"]

@@ -13,7 +13,13 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.runtime.engine import Engine, EngineComponents, Loaded
 from gossip.runtime.history import Record
 from gossip.runtime.interfaces import Hub
-from tests.support.runtime_fakes import MemoryJournal, Script, ScriptedNode, no_fetcher, writing
+from tests.support.fakes.runtime_fakes import (
+    MemoryJournal,
+    Script,
+    ScriptedNode,
+    no_fetcher,
+    writing,
+)
 from tests.support.waiting import until
 
 PEER = PeerRecord(node_id="p")

@@ -12,7 +12,7 @@ from gossip.core.replica.entries import Entry
 from gossip.runtime.change_counters import CounterReader
 from gossip.runtime.driver import Driver
 from gossip.runtime.tasks import Tasks
-from tests.support.runtime_fakes import MemoryJournal, ScriptedNode, no_fetcher
+from tests.support.fakes.runtime_fakes import MemoryJournal, ScriptedNode, no_fetcher
 from tests.support.waiting import until
 
 

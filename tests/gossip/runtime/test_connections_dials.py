@@ -7,8 +7,8 @@ from gossip.core.events import DialFailed
 from gossip.runtime.connections import DialRunner
 from gossip.runtime.interfaces import Dialer, DialRefused, Hub
 from gossip.runtime.tasks import cancel
-from tests.support.fake_hub import Listening
-from tests.support.runtime_fakes import MemoryWire
+from tests.support.fakes.fake_hub import Listening
+from tests.support.fakes.runtime_fakes import MemoryWire
 from tests.support.waiting import until
 
 DIAL = Dial("ws://peer.example/ws", loopback_allowed=False)

@@ -7,7 +7,7 @@ from gossip.core.events import FrameReceived, LinkClosed, LinkId, LinkOpened
 from gossip.runtime.connections import WAITING_FRAMES, WAITING_SIZE, LinkConnection
 from gossip.runtime.inbox import Inbox
 from tests.gossip.runtime.queue_readers import drain
-from tests.support.runtime_fakes import MemoryWire
+from tests.support.fakes.runtime_fakes import MemoryWire
 from tests.support.waiting import DEADLINE, until
 
 ID = LinkId(7)

@@ -3,7 +3,7 @@ import asyncio
 from structlog.testing import capture_logs
 
 from gossip.runtime.connections import HARD_BOUND, HIGH_WATER, Outbound
-from tests.support.runtime_fakes import MemoryWire
+from tests.support.fakes.runtime_fakes import MemoryWire
 from tests.support.waiting import DEADLINE, until
 
 

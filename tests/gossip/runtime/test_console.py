@@ -9,7 +9,7 @@ import pytest
 
 from gossip.runtime.console import MAX_NAMES
 from tests.support.child_process import clean_environment
-from tests.support.terminal import COLOR, OnTerminal
+from tests.support.clients.terminal import COLOR, OnTerminal
 
 HEAD = """
 import logging

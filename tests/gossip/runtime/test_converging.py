@@ -12,7 +12,7 @@ from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
 from gossip.runtime.driver import Driver
 from gossip.runtime.interfaces import DialRefused, Hub, OpenLink
-from tests.support.runtime_fakes import MemoryJournal, no_fetcher
+from tests.support.fakes.runtime_fakes import MemoryJournal, no_fetcher
 from tests.support.waiting import DEADLINE, until
 
 

@@ -52,7 +52,7 @@ from gossip.runtime.connections import HIGH_WATER
 from gossip.runtime.driver import SLICE_EVENTS, Driver
 from gossip.runtime.interfaces import DialRefused, Hub, TakenOver
 from gossip.runtime.watch import ChangeFilter, ChangeKind, Watch
-from tests.support.runtime_fakes import (
+from tests.support.fakes.runtime_fakes import (
     MemoryJournal,
     MemoryWire,
     ScriptedNode,

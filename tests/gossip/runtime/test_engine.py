@@ -24,7 +24,7 @@ from gossip.runtime.engine import Engine, Loaded
 from gossip.runtime.interfaces import EpochOver
 from gossip.runtime.registry import running
 from tests.gossip.runtime.engine_with_fakes import PEER, SLICES, MemoryPast, World
-from tests.support.runtime_fakes import (
+from tests.support.fakes.runtime_fakes import (
     MemoryJournal,
     MemoryWire,
     explode,

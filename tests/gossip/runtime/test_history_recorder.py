@@ -18,7 +18,7 @@ from gossip.runtime.history_recorder import (
     Recorder,
 )
 from gossip.runtime.instruments import Histogram, Vitals
-from tests.support.runtime_fakes import overview, vitals
+from tests.support.fakes.runtime_fakes import overview, vitals
 
 JOINED = Notice(NoticeKind.PEER_JOINED, "0xa", "ws://a/ws", "node1")
 

@@ -5,7 +5,7 @@ import asyncio
 from gossip.core.events import KeyWrite
 from gossip.runtime.in_process import STEPS_AT_ONCE
 from gossip.runtime.interfaces import STEP
-from tests.support.node_interfaces import in_process
+from tests.support.fakes.node_interfaces import in_process
 from tests.support.waiting import DEADLINE
 
 CROWD = 10 * STEPS_AT_ONCE

@@ -3,7 +3,7 @@
 import pytest
 
 from gossip.runtime import registry
-from tests.support.fake_node import FakeHandle, FakeNode
+from tests.support.fakes.fake_node import FakeHandle, FakeNode
 
 
 async def test_only_one_node_can_be_registered_at_once() -> None:

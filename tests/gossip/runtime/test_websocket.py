@@ -2,7 +2,7 @@ import pytest
 
 from gossip.core.members.admission_rules import Admission
 from gossip.runtime.websocket import UNPROVEN_LIMIT, UnprovenInput, truncate_reason
-from tests.support.core_handshake import ACCEPTOR, DIALER, Meeting, rules
+from tests.support.core.core_handshake import ACCEPTOR, DIALER, Meeting, rules
 
 
 @pytest.mark.parametrize(

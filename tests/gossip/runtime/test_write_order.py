@@ -9,7 +9,7 @@ from gossip.core.effects import Reply
 from gossip.core.events import KeyWrite
 from gossip.runtime.engine import Engine
 from gossip.runtime.write_queue import LARGE_VALUES_AT_ONCE, SMALL_KEYS, SMALL_VALUE, WriteQueue
-from tests.support.runtime_fakes import EmptyPast, memory_components
+from tests.support.fakes.runtime_fakes import EmptyPast, memory_components
 from tests.support.waiting import until
 
 

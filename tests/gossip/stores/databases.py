@@ -27,7 +27,7 @@ from gossip.models import (
 from gossip.stores import transactions
 from gossip.stores.loading import load_entries
 from gossip.stores.rows import upsert_entries
-from tests.support.node_process import migrated
+from tests.support.nodes.node_process import migrated
 
 ALIAS = "node"
 

@@ -12,7 +12,7 @@ import pytest
 from django.db.migrations.loader import MigrationLoader
 
 from tests.support.child_process import clean_environment, run_command
-from tests.support.postgres import Postgres, postgres
+from tests.support.servers.postgres import Postgres, postgres
 
 FULL = pytest.mark.full
 SOME = ("auth.0001_initial", "gossip.0006_standing")

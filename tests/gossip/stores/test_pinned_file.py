@@ -12,7 +12,7 @@ from gossip.stores.loading import begin_epoch
 from gossip.stores.pinned_file import is_lost, pinned
 from gossip.stores.transactions import Transactions
 from tests.gossip.stores.databases import database_at
-from tests.support.node_process import migrated
+from tests.support.nodes.node_process import migrated
 
 
 @pytest.mark.parametrize("remember_loss", [False, True])

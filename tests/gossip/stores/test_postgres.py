@@ -26,7 +26,7 @@ from gossip.stores.rows import upsert_entries, upsert_peers
 from gossip.stores.transactions import Transactions
 from tests.gossip.stores.databases import database_on, emptied, paused_transactions
 from tests.gossip.stores.journals import Answers, stored
-from tests.support.postgres import Postgres
+from tests.support.servers.postgres import Postgres
 from tests.support.waiting import eventually, until
 
 pytestmark = pytest.mark.full

@@ -8,7 +8,7 @@ import pytest
 
 from gossip.testing import memory_node
 from tests.support.child_process import checkout_environment, run_python
-from tests.support.manual import code_blocks, named_python_files, text_of
+from tests.support.docs.manual import code_blocks, named_python_files, text_of
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import channels
 import pytest
 
 from tests.support.marks import mostly_full
-from tests.support.temporary_projects import Project
+from tests.support.sites.temporary_projects import Project
 
 SETTINGS = """
 DEBUG = True

@@ -19,7 +19,7 @@ from gossip import services
 from gossip.cache import GossipCache
 from gossip.constance import GossipBackend
 from gossip.testing import memory_node
-from tests.support.manual import text_of
+from tests.support.docs.manual import text_of
 
 
 class Size(TextChoices):

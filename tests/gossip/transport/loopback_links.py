@@ -11,7 +11,7 @@ from gossip.runtime.interfaces import DialRefused
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.resolver import Resolver
 from gossip.transport.tls import PeerTls
-from tests.support.fake_hub import Link, Listening
+from tests.support.fakes.fake_hub import Link, Listening
 from tests.support.waiting import until
 
 HERE = "127.0.0.1"

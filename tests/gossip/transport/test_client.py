@@ -17,9 +17,9 @@ from gossip.runtime.interfaces import DialRefused
 from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT, UNPROVEN_LIMIT
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.resolver import Resolver
-from tests.support.fake_hub import Link, Listening
-from tests.support.loop_clock import advance_clock
-from tests.support.ports import free_port
+from tests.support.fakes.fake_hub import Link, Listening
+from tests.support.fakes.loop_clock import advance_clock
+from tests.support.network.ports import free_port
 from tests.support.waiting import DEADLINE, until
 
 Handler = Callable[[ServerConnection], Any]

@@ -16,11 +16,11 @@ from gossip.transport.client import WebsocketDialer
 from gossip.transport.fetcher import HttpFetcher
 from gossip.transport.resolver import Resolver
 from tests.gossip.transport.loopback_links import HERE, linked, node
-from tests.support.certificate import certified
-from tests.support.fake_hub import Listening
-from tests.support.fake_resolver import leading_to, silent
-from tests.support.ports import free_port
-from tests.support.raw_http_server import http_peer, sized
+from tests.support.fakes.fake_hub import Listening
+from tests.support.fakes.fake_resolver import leading_to, silent
+from tests.support.network.ports import free_port
+from tests.support.servers.certificate import certified
+from tests.support.servers.raw_http_server import http_peer, sized
 from tests.support.waiting import DEADLINE
 
 THERE = "127.0.9.2"

@@ -18,7 +18,7 @@ from gossip.consumers import GossipConsumer, came_by_tls
 from gossip.routing import websocket_application, websocket_urlpatterns
 from gossip.runtime import registry
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
-from tests.support.fake_hub import Listening
+from tests.support.fakes.fake_hub import Listening
 from tests.support.waiting import DEADLINE
 
 Configure = Callable[..., None]

@@ -13,9 +13,9 @@ from gossip.runtime.interfaces import FetchRefused
 from gossip.transport.fetcher import READ_SIZE, HttpFetcher
 from gossip.transport.resolver import Resolver
 from tests.gossip.transport.fetching import BODY, MOST, Pinned
-from tests.support.loop_clock import advance_clock
-from tests.support.ports import free_port
-from tests.support.raw_http_server import answer, chunked, chunks, http_peer, sized
+from tests.support.fakes.loop_clock import advance_clock
+from tests.support.network.ports import free_port
+from tests.support.servers.raw_http_server import answer, chunked, chunks, http_peer, sized
 from tests.support.waiting import DEADLINE, until
 
 CHUNKED = "Transfer-Encoding: chunked"

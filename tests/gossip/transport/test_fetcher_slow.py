@@ -5,8 +5,8 @@ import asyncio
 from gossip.core.effects import Fetch
 from gossip.transport.fetcher import LARGE, LARGE_AT_ONCE, SLOWEST, HttpFetcher
 from gossip.transport.resolver import Resolver
-from tests.support.loop_clock import advance_clock
-from tests.support.raw_http_server import answer, sized
+from tests.support.fakes.loop_clock import advance_clock
+from tests.support.servers.raw_http_server import answer, sized
 from tests.support.waiting import until
 
 

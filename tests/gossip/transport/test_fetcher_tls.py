@@ -9,8 +9,8 @@ from gossip.core.effects import Fetch
 from gossip.runtime.interfaces import FetchRefused
 from gossip.transport.fetcher import HttpFetcher
 from tests.gossip.transport.fetching import BODY, MOST, Pinned
-from tests.support.certificate import certified
-from tests.support.raw_http_server import http_peer, sized
+from tests.support.servers.certificate import certified
+from tests.support.servers.raw_http_server import http_peer, sized
 
 
 @pytest.fixture

@@ -24,11 +24,11 @@ from gossip.transport import tls as tls_module
 from gossip.transport.fetcher import HttpFetcher
 from gossip.transport.tls import PeerTls, server_tls
 from tests.gossip.transport.loopback_links import HERE, linked, node
-from tests.support.certificate import certified
-from tests.support.fake_resolver import leading_to
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.raw_http_server import http_peer, sized
+from tests.support.fakes.fake_resolver import leading_to
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.certificate import certified
+from tests.support.servers.raw_http_server import http_peer, sized
 from tests.support.waiting import eventually, until
 
 

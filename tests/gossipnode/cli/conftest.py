@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cli_process import Script
-from tests.support.node_process import NodeProcess
-from tests.support.shared_node import node, url
+from tests.support.clients.cli_process import Script
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import node, url
 
 __all__ = ["node"]
 

@@ -12,10 +12,10 @@ from gossip.utils.health_advice import explain_reason, explain_status
 from gossip.utils.http_errors import HINTS
 from gossipnode.cli.main import main
 from tests.support.child_process import running_process
-from tests.support.cli_process import COMMAND, WITHIN, Ended, Script, on_terminal
-from tests.support.node_process import NodeProcess, started
-from tests.support.ports import free_port
-from tests.support.shared_node import url
+from tests.support.clients.cli_process import COMMAND, WITHIN, Ended, Script, on_terminal
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess, started
+from tests.support.nodes.shared_node import url
 from tests.support.waiting import eventually
 
 

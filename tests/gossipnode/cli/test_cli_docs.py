@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from gossipnode.cli.main import application
-from tests.support.cli_process import COMMAND, WITHIN, on_terminal
-from tests.support.manual import Command, commands
-from tests.support.manual_shell import ManualShell
-from tests.support.node_client import Client
-from tests.support.ports import free_ports
+from tests.support.clients.cli_process import COMMAND, WITHIN, on_terminal
+from tests.support.clients.node_client import Client
+from tests.support.docs.manual import Command, commands
+from tests.support.docs.manual_shell import ManualShell
+from tests.support.network.ports import free_ports
 from tests.support.waiting import eventually
 
 EXAMPLES = commands("docs/reference/cli.md")

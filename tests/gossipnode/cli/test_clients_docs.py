@@ -8,11 +8,11 @@ import pytest
 
 from gossipnode.cli.exit_codes import ExitCode
 from gossipnode.cli.main import application
-from tests.support.cli_process import COMMAND
-from tests.support.manual import code_blocks, commands, text_of
-from tests.support.manual_shell import ManualShell, run_python_example
-from tests.support.node_process import NodeProcess
-from tests.support.shared_node import url
+from tests.support.clients.cli_process import COMMAND
+from tests.support.docs.manual import code_blocks, commands, text_of
+from tests.support.docs.manual_shell import ManualShell, run_python_example
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 
 PAGES = ("docs/clients/keys.md",)
 REFERENCE = text_of("docs/reference/cli.md")

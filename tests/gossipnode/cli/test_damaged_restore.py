@@ -9,10 +9,10 @@ import pytest
 
 from gossipnode.cli.transfer import FEW
 from gossipnode.client import Client, Write
-from tests.support.cli_process import Script
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.shared_node import url
+from tests.support.clients.cli_process import Script
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 
 SOUND = {f"k/{number}": number for number in range(FEW + 1)} | {"k/few/sound": 1}
 BAD = "k/few/bad"

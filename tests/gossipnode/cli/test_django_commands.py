@@ -9,10 +9,10 @@ from gossip.stores.location import SQLITE_FILE
 from gossipnode.cli.django_commands import DJANGO_COMMANDS
 from gossipnode.cli.main import main
 from tests.support.child_process import checkout_environment, start_process
-from tests.support.cli_process import COMMAND, Script
-from tests.support.node_process import NodeProcess, started
-from tests.support.ports import free_port
-from tests.support.shared_node import url
+from tests.support.clients.cli_process import COMMAND, Script
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess, started
+from tests.support.nodes.shared_node import url
 
 
 class Installed(NodeProcess):

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.support.cli_process import Ended, Script
-from tests.support.cluster import Cluster
-from tests.support.shared_node import url
+from tests.support.clients.cli_process import Ended, Script
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.shared_node import url
 from tests.support.waiting import eventually
 
 

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cli_process import Ended, Script, on_terminal
-from tests.support.closed_port import CLOSED
-from tests.support.node_process import NodeProcess
+from tests.support.clients.cli_process import Ended, Script, on_terminal
+from tests.support.network.closed_port import CLOSED
+from tests.support.nodes.node_process import NodeProcess
 
 
 @pytest.mark.parametrize("text", ["", '{"a": 1.10}', "$(id) `id` ü\n\x1b"])

@@ -16,10 +16,10 @@ from gossipnode.cli.exit_codes import ExitCode
 from gossipnode.cli.main import main
 from gossipnode.cli.transfer import FEW
 from gossipnode.client import BadRequest, Client
-from tests.support.cli_process import Ended, Script
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.shared_node import url
+from tests.support.clients.cli_process import Ended, Script
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 
 LATER = 4_000_000_000_000
 Run = Callable[..., Ended]

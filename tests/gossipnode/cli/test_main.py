@@ -10,8 +10,8 @@ import pytest
 from gossip import __version__
 from gossipnode.cli.main import application, main
 from tests.support.child_process import ROOT, checkout_environment, run_command, run_python
-from tests.support.cli_process import COMMAND, Ended, Script, on_terminal
-from tests.support.node_process import NodeProcess
+from tests.support.clients.cli_process import COMMAND, Ended, Script, on_terminal
+from tests.support.nodes.node_process import NodeProcess
 
 
 def loaded(script: Script, *arguments: str) -> set[str]:

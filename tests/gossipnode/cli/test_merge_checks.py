@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from tests.support.cli_process import Script
-from tests.support.shared_node import url
+from tests.support.clients.cli_process import Script
+from tests.support.nodes.shared_node import url
 
 
 class Target:

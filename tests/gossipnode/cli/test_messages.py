@@ -6,9 +6,9 @@ from contextlib import contextmanager
 
 from gossipnode.client import Client
 from tests.support.child_process import Process
-from tests.support.cli_process import Ended, Script
-from tests.support.node_process import NodeProcess
-from tests.support.shared_node import url
+from tests.support.clients.cli_process import Ended, Script
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 from tests.support.waiting import DEADLINE
 
 

@@ -11,12 +11,12 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from gossipnode.client import Client
 from tests.support.child_process import Process, clean_environment, running_process
-from tests.support.cli_process import COMMAND, Script
-from tests.support.cluster import Cluster
-from tests.support.manual import code_blocks, commands, text_of
-from tests.support.manual_shell import ManualShell, run_python_example
-from tests.support.node_process import NodeProcess
-from tests.support.shared_node import url
+from tests.support.clients.cli_process import COMMAND, Script
+from tests.support.docs.manual import code_blocks, commands, text_of
+from tests.support.docs.manual_shell import ManualShell, run_python_example
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full

@@ -7,9 +7,9 @@ import pytest
 from gossipnode.cli.exit_codes import Failure
 from gossipnode.cli.output import as_json, in_line, parsed
 from tests.support.child_process import checkout_environment
-from tests.support.cli_process import Script, on_terminal
-from tests.support.node_process import NodeProcess
-from tests.support.shared_node import url
+from tests.support.clients.cli_process import Script, on_terminal
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 
 HOSTILE = "\x1b[31m\x1b]0;title\x07\u009b2J\x7f[bold]b[/bold] :smile: \u202etxt\u2028"
 

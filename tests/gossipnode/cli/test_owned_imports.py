@@ -4,12 +4,12 @@ import json
 
 import pytest
 
-from tests.support import earlier_releases
-from tests.support.cli_process import Script
-from tests.support.cluster import with_key
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.shared_node import url
+from tests.support.clients.cli_process import Script
+from tests.support.network.ports import free_port
+from tests.support.nodes import earlier_releases
+from tests.support.nodes.cluster import with_key
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 
 KEY = f"@0x{'ab' * 32}/status"
 UNSIGNED = json.dumps(

@@ -3,8 +3,8 @@
 import pytest
 
 from gossipnode.cli.main import main
-from tests.support.cli_process import Script
-from tests.support.shared_node import url
+from tests.support.clients.cli_process import Script
+from tests.support.nodes.shared_node import url
 
 HINT = "isn't a wildcard"
 

@@ -7,10 +7,10 @@ from hashlib import sha256
 import pytest
 
 from tests.support.child_process import checkout_environment, run_command
-from tests.support.cli_process import COMMAND, Script
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.shared_node import url
+from tests.support.clients.cli_process import COMMAND, Script
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 
 
 @pytest.fixture

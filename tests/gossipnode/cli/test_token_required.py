@@ -2,10 +2,10 @@
 
 from pathlib import Path
 
-from tests.support.cli_process import Script
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.shared_node import url
+from tests.support.clients.cli_process import Script
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 
 
 def test_token_is_read_from_option_or_environment(tmp_path: Path) -> None:

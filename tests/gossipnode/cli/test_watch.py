@@ -17,8 +17,8 @@ import pytest
 
 from gossipnode.client import Client, Write
 from tests.support.child_process import Process, run_command, running_process
-from tests.support.cli_process import COMMAND, Script
-from tests.support.node_process import NodeProcess
+from tests.support.clients.cli_process import COMMAND, Script
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 

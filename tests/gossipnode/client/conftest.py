@@ -9,9 +9,9 @@ import pytest
 from gossipnode.client import Client
 from tests.gossipnode.client.both_clients import Connect, Waited
 from tests.gossipnode.client.servers import Server, serving
-from tests.support.cluster import Cluster
-from tests.support.node_process import NodeProcess
-from tests.support.shared_node import node, url
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import node, url
 
 __all__ = ["node"]
 

@@ -6,7 +6,7 @@ import pytest
 
 from gossipnode.client import AsyncClient, BadRequest, Client
 from gossipnode.client.address import DEFAULT, options
-from tests.support.certificate import certified
+from tests.support.servers.certificate import certified
 
 
 @pytest.fixture(autouse=True)

@@ -12,7 +12,7 @@ import pytest
 from django.utils.functional import SimpleLazyObject, lazystr
 
 from gossipnode.client import BadRequest, Client, Unreachable, Write
-from tests.support.shared_node import url
+from tests.support.nodes.shared_node import url
 
 ID = str(UUID(int=7))
 MINUTE = timedelta(minutes=1)

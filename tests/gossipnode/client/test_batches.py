@@ -20,8 +20,8 @@ from gossipnode.client import (
 )
 from tests.gossipnode.client.both_clients import Connect
 from tests.gossipnode.client.responses import answer, refused
-from tests.support.node_process import NodeProcess
-from tests.support.shared_node import url
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 
 
 def test_batch_is_atomic(client: Client) -> None:

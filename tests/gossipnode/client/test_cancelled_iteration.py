@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from gossipnode.client import AsyncClient, BadRequest
-from tests.support.shared_node import url
+from tests.support.nodes.shared_node import url
 
 
 @pytest.mark.parametrize("method", ["watch", "watch_members"])

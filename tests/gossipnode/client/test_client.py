@@ -18,9 +18,9 @@ from gossipnode.client import (
 from gossipnode.client.endpoints import PAGE
 from tests.gossipnode.client.both_clients import Connect
 from tests.support.child_process import clean_environment, run_python
-from tests.support.closed_port import CLOSED
-from tests.support.node_process import NodeProcess
-from tests.support.shared_node import url
+from tests.support.network.closed_port import CLOSED
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 from tests.support.waiting import DEADLINE
 
 

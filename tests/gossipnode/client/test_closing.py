@@ -14,8 +14,8 @@ import pytest
 from gossipnode.client import AnswerLost, AsyncClient, BadRequest, Client, ClientError
 from gossipnode.client.connections import AsyncConnections, Connections
 from tests.gossipnode.client.servers import serving
-from tests.support.certificate import certified
-from tests.support.shared_node import url
+from tests.support.nodes.shared_node import url
+from tests.support.servers.certificate import certified
 from tests.support.waiting import until
 
 PROMPTLY = 3.0

@@ -26,8 +26,8 @@ from gossipnode.client import (
 )
 from tests.gossipnode.client.both_clients import Connect
 from tests.gossipnode.client.responses import answer, refused
-from tests.support.cluster import Cluster
-from tests.support.shared_node import url
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.shared_node import url
 
 
 def line(key: str) -> bytes:

@@ -9,8 +9,8 @@ import pytest
 
 from gossipnode import client
 from gossipnode.client import AsyncClient, Client
-from tests.support.node_process import NodeProcess
-from tests.support.shared_node import url
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 
 METHODS = {
     method.__qualname__: method

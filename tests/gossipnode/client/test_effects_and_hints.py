@@ -29,8 +29,8 @@ from gossipnode.client import (
 from gossipnode.client.failover import NodeSelector
 from gossipnode.client.retry import Attempts
 from tests.gossipnode.client.responses import answer, refused
-from tests.support.ports import free_port
-from tests.support.shared_node import url
+from tests.support.network.ports import free_port
+from tests.support.nodes.shared_node import url
 
 RETRIED = "The first try got no answer: the write may still happen. The second: "
 """The text that `nginx.conf` puts in front of a message after it has retried a write."""

@@ -9,7 +9,7 @@ import pytest
 from asgiref.sync import async_to_sync
 
 from gossipnode.client import AsyncClient, BadRequest
-from tests.support.shared_node import url
+from tests.support.nodes.shared_node import url
 from tests.support.waiting import DEADLINE, until
 
 

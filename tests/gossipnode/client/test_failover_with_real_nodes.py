@@ -9,9 +9,9 @@ import pytest
 from gossipnode.client import AnswerLost, Client, Unreachable, Write
 from gossipnode.client import watch as following
 from tests.gossipnode.client.both_clients import Connect, Waited
-from tests.support.closed_port import CLOSED
-from tests.support.cluster import Cluster
-from tests.support.shared_node import url
+from tests.support.network.closed_port import CLOSED
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.shared_node import url
 from tests.support.waiting import DEADLINE, eventually
 
 DEAD = f"http://127.0.0.1:{CLOSED}"

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support.child_process import run_python
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import DEADLINE
 
 PROGRAM = """

@@ -13,14 +13,14 @@ from pathlib import Path
 import pytest
 
 from gossipnode.client import AsyncClient, Change, Client, Gap, Message, Unavailable
-from tests.support import earlier_releases
 from tests.support.child_process import ROOT, run_python
-from tests.support.cli_process import Script
-from tests.support.cluster import Cluster
-from tests.support.network_fault_proxy import Network
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port, free_ports
-from tests.support.shared_node import url
+from tests.support.clients.cli_process import Script
+from tests.support.network.network_fault_proxy import Network
+from tests.support.network.ports import free_port, free_ports
+from tests.support.nodes import earlier_releases
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full

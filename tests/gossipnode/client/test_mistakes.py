@@ -21,7 +21,7 @@ from gossipnode.client import (
 from gossipnode.client.address import with_path_advice
 from gossipnode.client.responses import fields, require_route
 from tests.gossipnode.client.responses import answer
-from tests.support.shared_node import url
+from tests.support.nodes.shared_node import url
 
 
 @pytest.mark.parametrize("prefix", ["", "/cluster", "/gossip"])

@@ -10,10 +10,10 @@ import pytest
 
 from gossipnode.client import Client, Unreachable
 from tests.gossipnode.client.both_clients import Connect
-from tests.support.closed_port import CLOSED
-from tests.support.node_process import NodeProcess, started
-from tests.support.ports import free_port
-from tests.support.shared_node import url
+from tests.support.network.closed_port import CLOSED
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess, started
+from tests.support.nodes.shared_node import url
 from tests.support.waiting import DEADLINE, eventually
 
 STREAMS: dict[str, Callable[[Client], object]] = {

@@ -1,9 +1,9 @@
 """Runs the examples in docs/reference/python.md."""
 
-from tests.support.manual import code_blocks, text_of
-from tests.support.manual_shell import run_python_example
-from tests.support.node_process import NodeProcess
-from tests.support.shared_node import url
+from tests.support.docs.manual import code_blocks, text_of
+from tests.support.docs.manual_shell import run_python_example
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 
 PROGRAMS = code_blocks(text_of("docs/reference/python.md"), "python")
 

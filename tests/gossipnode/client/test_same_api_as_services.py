@@ -19,8 +19,8 @@ from gossipnode import client
 from gossipnode.client import batches
 from gossipnode.client.endpoints import FIRST
 from tests.gossipnode.client.both_clients import Waited
-from tests.support.node_process import NodeProcess
-from tests.support.shared_node import url
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 from tests.support.waiting import eventually
 
 

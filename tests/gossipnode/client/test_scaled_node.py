@@ -7,11 +7,11 @@ import pytest
 
 from gossipnode.client import Client
 from tests.gossipnode.client.both_clients import Connect
-from tests.support.multi_process_node import ScaledNode
-from tests.support.nginx import nginx
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.shared_node import url
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import ScaledNode
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
+from tests.support.servers.nginx import nginx
 
 pytestmark = pytest.mark.full
 

@@ -6,9 +6,9 @@ import pytest
 
 from gossipnode.client import Client, ConditionFailed
 from tests.gossipnode.client.both_clients import Connect
-from tests.support.nginx import NAME, Nginx, below_a_path, nginx
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.nginx import NAME, Nginx, below_a_path, nginx
 
 pytestmark = pytest.mark.full
 

@@ -8,10 +8,10 @@ import pytest
 
 from gossipnode.client import Change, Client, Refused
 from tests.gossipnode.client.both_clients import Connect, Waited
-from tests.support.network_fault_proxy import Network, Trouble
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.shared_node import url
+from tests.support.network.network_fault_proxy import Network, Trouble
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 from tests.support.waiting import DEADLINE
 
 

@@ -10,9 +10,9 @@ from contextlib import ExitStack
 import pytest
 
 from tests.support.child_process import run_python
-from tests.support.long_timeouts import LONG_TIMEOUTS
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.network.ports import free_ports
+from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import DEADLINE
 
 

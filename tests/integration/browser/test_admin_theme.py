@@ -7,10 +7,10 @@ import pytest
 from playwright.sync_api import Browser, expect
 
 from tests.support.child_process import run_python
-from tests.support.chromium import Visit
-from tests.support.example_site import Instance, Server, copy
-from tests.support.ports import free_port
-from tests.support.temporary_projects import append_to_files
+from tests.support.clients.chromium import Visit
+from tests.support.network.ports import free_port
+from tests.support.sites.example_site import Instance, Server, copy
+from tests.support.sites.temporary_projects import append_to_files
 
 pytestmark = pytest.mark.full
 

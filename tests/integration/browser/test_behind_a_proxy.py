@@ -8,11 +8,11 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from gossip.runtime.watchers import WATCHERS
-from tests.support.admin_browser import SUPERUSER
-from tests.support.chromium import Visit, logged_in
-from tests.support.nginx import Nginx, below_a_path, nginx
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.clients.admin_browser import SUPERUSER
+from tests.support.clients.chromium import Visit, logged_in
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.nginx import Nginx, below_a_path, nginx
 
 pytestmark = pytest.mark.full
 

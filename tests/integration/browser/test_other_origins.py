@@ -5,9 +5,9 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from tests.support.chromium import CHROMIUM, OPTIONS
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.clients.chromium import CHROMIUM, OPTIONS
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
 
 pytestmark = [
     pytest.mark.full,

@@ -6,10 +6,10 @@ import pytest
 from playwright.sync_api import Browser, expect
 
 from gossip.api.schema import document
-from tests.support.admin_browser import SUPERUSER
-from tests.support.chromium import PHONE, Visit, logged_in
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.clients.admin_browser import SUPERUSER
+from tests.support.clients.chromium import PHONE, Visit, logged_in
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
 
 pytestmark = pytest.mark.full
 

@@ -11,12 +11,12 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from gossip.utils.escaping import visible
-from tests.support.admin_browser import SUPERUSER
-from tests.support.chromium import Visit, logged_in
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.postgres import Postgres
-from tests.support.postgres_databases import migrate
+from tests.support.clients.admin_browser import SUPERUSER
+from tests.support.clients.chromium import Visit, logged_in
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.postgres import Postgres
+from tests.support.servers.postgres_databases import migrate
 
 pytestmark = pytest.mark.full
 

@@ -11,11 +11,11 @@ from django.template.loader import render_to_string
 from playwright.sync_api import Browser, Page, Route, expect
 
 from gossip.dashboard.queries import VIEWS
-from tests.support.chromium import DESKTOP, PHONE, Visit
-from tests.support.cluster import Cluster
-from tests.support.node_client import dialed
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.clients.chromium import DESKTOP, PHONE, Visit
+from tests.support.clients.node_client import dialed
+from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

@@ -4,9 +4,9 @@ import threading
 
 import pytest
 
-from tests.support.background_writes import Traffic
-from tests.support.cluster import Cluster
-from tests.support.node_client import Client
+from tests.support.clients.background_writes import Traffic
+from tests.support.clients.node_client import Client
+from tests.support.nodes.cluster import Cluster
 from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full

@@ -11,11 +11,11 @@ from websockets.sync.client import connect
 from gossip.conf.cluster_key import new_key, write_key
 from gossip.core.replica.entries import Entry
 from tests.integration.cluster_keys import give
-from tests.support.frames import join, root, sync
-from tests.support.node_client import Answer, Client
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.prefilled_database import fill
+from tests.support.clients.node_client import Answer, Client
+from tests.support.core.frames import join, root, sync
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.prefilled_database import fill
 from tests.support.waiting import eventually
 
 Make = Callable[..., NodeProcess]

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cluster import Cluster
-from tests.support.multi_process_node import Mixed
-from tests.support.node_client import Answer, Client
+from tests.support.clients.node_client import Answer, Client
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.multi_process_node import Mixed
 from tests.support.waiting import eventually
 
 PROGRAM = """

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cluster import Cluster
-from tests.support.network_fault_proxy import Network, Trouble
-from tests.support.node_client import batch_delete
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.clients.node_client import batch_delete
+from tests.support.network.network_fault_proxy import Network, Trouble
+from tests.support.network.ports import free_ports
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess
 
 pytestmark = pytest.mark.full
 

@@ -9,10 +9,10 @@ from urllib.request import Request, urlopen
 import pytest
 
 from tests.support import system
-from tests.support.dns_server import available, name_server, reading, silent_server
-from tests.support.node_client import Client
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.clients.node_client import Client
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.dns_server import available, name_server, reading, silent_server
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from gossip.sim.cluster import Cluster as SimulatedCluster
-from tests.support.cluster import Cluster
-from tests.support.network_fault_proxy import Network, Trouble
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.network.network_fault_proxy import Network, Trouble
+from tests.support.network.ports import free_ports
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import PROMPTLY, eventually
 
 pytestmark = pytest.mark.full

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.network.ports import free_ports
+from tests.support.nodes.node_process import NodeProcess
 
 
 @pytest.mark.parametrize(("timeout", "lines"), [("auto", 0), ("30000", 1)])

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.node_settings import SETTINGS
-from tests.support.cluster import Cluster
+from tests.support.nodes.cluster import Cluster
 from tests.support.waiting import eventually
 
 

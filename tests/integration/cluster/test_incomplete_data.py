@@ -12,13 +12,13 @@ import pytest
 
 from gossipnode.client import AsyncClient, Client, Unavailable
 from tests.integration.storage_faults import SMALL, damage
-from tests.support.cli_process import Script
-from tests.support.closed_port import CLOSED
-from tests.support.node_process import NodeProcess, started
-from tests.support.ports import free_port
-from tests.support.prefilled_database import fill
-from tests.support.python_process import shell
-from tests.support.shared_node import url
+from tests.support.clients.cli_process import Script
+from tests.support.network.closed_port import CLOSED
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess, started
+from tests.support.nodes.prefilled_database import fill
+from tests.support.nodes.shared_node import url
+from tests.support.sites.python_process import shell
 from tests.support.waiting import eventually
 
 LARGE = {f"large/{number}": "v" * 10_000 for number in range(40)}

@@ -7,9 +7,9 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from tests.support.cluster import Cluster
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 SETTINGS = {"GOSSIP_INTERVAL": "500", "GOSSIP_HEARTBEAT_INTERVAL": "1000"}

@@ -1,8 +1,8 @@
 """Nodes crash, freeze, stop, return or lose their disk, and the others notice."""
 
-from tests.support.closed_port import CLOSED
-from tests.support.cluster import Cluster
-from tests.support.node_client import Client, dialed
+from tests.support.clients.node_client import Client, dialed
+from tests.support.network.closed_port import CLOSED
+from tests.support.nodes.cluster import Cluster
 from tests.support.waiting import PROMPTLY, eventually
 
 

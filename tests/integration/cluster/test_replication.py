@@ -6,9 +6,9 @@ from typing import Any
 
 import msgspec
 
-from tests.support.cluster import Cluster
-from tests.support.node_client import Client
-from tests.support.node_process import NodeProcess, sockets
+from tests.support.clients.node_client import Client
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess, sockets
 from tests.support.waiting import eventually
 
 

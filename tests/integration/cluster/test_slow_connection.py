@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from gossipnode.client import Client, Gap
-from tests.support.cluster import Cluster
-from tests.support.network_fault_proxy import Network, Trouble
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
-from tests.support.shared_node import url
+from tests.support.network.network_fault_proxy import Network, Trouble
+from tests.support.network.ports import free_ports
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full

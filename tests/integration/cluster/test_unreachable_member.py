@@ -3,9 +3,9 @@
 import time
 from pathlib import Path
 
-from tests.support.cluster import Cluster
-from tests.support.node_process import NodeProcess, started
-from tests.support.ports import free_ports
+from tests.support.network.ports import free_ports
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess, started
 from tests.support.waiting import eventually
 
 SOON = {

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.faketime import LIBRARY, Clock
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.network.ports import free_ports
+from tests.support.nodes.faketime import LIBRARY, Clock
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 pytestmark = [

@@ -12,10 +12,10 @@ import pytest
 
 from tests.integration.management_commands import WITHOUT_PRIVILEGE, manage
 from tests.support.child_process import running_process
-from tests.support.cluster import Cluster
-from tests.support.earlier_releases import RELEASE_0_11, checkout, run_from
-from tests.support.node_process import NodeProcess, migrated
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.earlier_releases import RELEASE_0_11, checkout, run_from
+from tests.support.nodes.node_process import NodeProcess, migrated
 from tests.support.waiting import eventually
 
 

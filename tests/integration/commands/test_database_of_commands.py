@@ -10,11 +10,11 @@ import pytest
 from tests.gossip.stores.databases import locked
 from tests.integration.management_commands import WITHOUT_PRIVILEGE, manage
 from tests.support.child_process import clean_environment, run_command
-from tests.support.closed_port import CLOSED
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.postgres import Postgres
-from tests.support.postgres_databases import database, settings
+from tests.support.network.closed_port import CLOSED
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.postgres import Postgres
+from tests.support.servers.postgres_databases import database, settings
 
 __all__ = ["database", "settings"]
 

@@ -13,13 +13,13 @@ from pathlib import Path
 import pytest
 
 from gossip.conf.variables import VARIABLES
-from tests.support.admin_browser import NAME, PASSWORD, Browser
 from tests.support.child_process import ROOT, BackgroundProcess, checkout_environment, run_python
-from tests.support.manual import text_of
-from tests.support.network_namespace import in_own_network, skip_without_own_network
-from tests.support.node_client import Client
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.clients.admin_browser import NAME, PASSWORD, Browser
+from tests.support.clients.node_client import Client
+from tests.support.docs.manual import text_of
+from tests.support.network.network_namespace import in_own_network, skip_without_own_network
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 DAPHNE = "daphne gossipnode.asgi:application"

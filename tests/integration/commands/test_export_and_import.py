@@ -7,7 +7,7 @@ import pytest
 
 from gossip.management.transfer.files import atomic_write
 from tests.integration.management_commands import gossip
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.node_process import NodeProcess
 
 
 @pytest.fixture

@@ -8,8 +8,8 @@ import pytest
 
 from gossip import __version__
 from tests.support.child_process import ROOT, clean_environment, run_command
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.system import program
 from tests.support.waiting import eventually
 

@@ -7,8 +7,8 @@ import pytest
 
 from tests.support import system
 from tests.support.child_process import clean_environment, run_command, run_python
-from tests.support.node_process import Launch, NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import Launch, NodeProcess
 
 WITHOUT_PROC = ("unshare", "-m", "sh", "-c", 'mount -t tmpfs none /proc && exec "$@"', "-")
 

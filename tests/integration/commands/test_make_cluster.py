@@ -17,8 +17,8 @@ import pytest
 
 from devtools.demo_cluster import PORTS
 from tests.support.child_process import BackgroundProcess, clean_environment
-from tests.support.node_client import Client
-from tests.support.ports import free_row
+from tests.support.clients.node_client import Client
+from tests.support.network.ports import free_row
 from tests.support.waiting import DEADLINE, eventually
 
 

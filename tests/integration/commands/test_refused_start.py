@@ -8,8 +8,8 @@ import pytest
 from gossip.conf import load
 from gossip.conf.variables import VARIABLES
 from gossip.core.errors import ConfigurationError
-from tests.support.node_process import Launch, NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import Launch, NodeProcess
 
 UNFIT = "\x07"
 """A value that is invalid for every environment variable except the one named in `IGNORED`."""

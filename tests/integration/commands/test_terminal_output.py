@@ -11,10 +11,10 @@ import pytest
 
 from gossip import __version__
 from tests.support.child_process import running_process
-from tests.support.manual import Command, console_blocks
-from tests.support.node_process import Launch, NodeProcess
-from tests.support.ports import free_port, free_ports
-from tests.support.terminal import OnTerminal
+from tests.support.clients.terminal import OnTerminal
+from tests.support.docs.manual import Command, console_blocks
+from tests.support.network.ports import free_port, free_ports
+from tests.support.nodes.node_process import Launch, NodeProcess
 
 
 def on_terminal(node):

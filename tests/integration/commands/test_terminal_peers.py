@@ -7,10 +7,10 @@ import time
 import pytest
 
 from gossip.host.status_messages import HEALTH_POLL
-from tests.support.cluster import with_key
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
-from tests.support.terminal import OnTerminal
+from tests.support.clients.terminal import OnTerminal
+from tests.support.network.ports import free_ports
+from tests.support.nodes.cluster import with_key
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

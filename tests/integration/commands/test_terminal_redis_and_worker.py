@@ -5,11 +5,11 @@ import signal
 
 import pytest
 
-from tests.support.long_timeouts import LONG_TIMEOUTS
-from tests.support.node_process import Launch, NodeProcess
-from tests.support.ports import free_port
-from tests.support.redis_server import valkey
-from tests.support.terminal import OnTerminal
+from tests.support.clients.terminal import OnTerminal
+from tests.support.network.ports import free_port
+from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
+from tests.support.nodes.node_process import Launch, NodeProcess
+from tests.support.servers.redis_server import valkey
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from tests.support.child_process import ROOT, checkout_environment
-from tests.support.network_namespace import in_own_network, skip_without_own_network
-from tests.support.node_client import Client
-from tests.support.ports import free_port, free_ports
-from tests.support.terminal import OnTerminal
+from tests.support.clients.node_client import Client
+from tests.support.clients.terminal import OnTerminal
+from tests.support.network.network_namespace import in_own_network, skip_without_own_network
+from tests.support.network.ports import free_port, free_ports
 
 pytestmark = pytest.mark.full
 

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cluster import Cluster
-from tests.support.long_timeouts import LONG_TIMEOUTS
 from tests.support.marks import mostly_full
-from tests.support.node_process import Launch
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
+from tests.support.nodes.node_process import Launch
 from tests.support.waiting import DEADLINE, eventually
 
 # After shutting down, uvicorn raises the signal again, so its exit status shows SIGTERM.

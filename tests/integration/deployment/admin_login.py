@@ -2,7 +2,7 @@
 
 import re
 
-from tests.support.node_client import Answer, Client
+from tests.support.clients.node_client import Answer, Client
 
 FORM = re.compile(rb'name="csrfmiddlewaretoken" value="(\w+)"')
 

@@ -9,8 +9,8 @@ import pytest
 
 from tests.support import system
 from tests.support.child_process import ROOT, run_command
-from tests.support.nginx import nginx
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.servers.nginx import nginx
 from tests.support.waiting import DEADLINE
 
 pytestmark = pytest.mark.full

@@ -15,15 +15,15 @@ import pytest
 
 from gossip.conf.variables import VARIABLES
 from tests.integration.deployment.admin_login import log_in
-from tests.support.certificate import certified
 from tests.support.child_process import ROOT, run_python
-from tests.support.closed_port import CLOSED
-from tests.support.decoy_service import Trap
-from tests.support.multi_process_node import ScaledNode
-from tests.support.nginx import NAME, Nginx, below_a_path, nginx
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.tls_client import TlsClient, dialed_by_tls
+from tests.support.clients.tls_client import TlsClient, dialed_by_tls
+from tests.support.network.closed_port import CLOSED
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import ScaledNode
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.certificate import certified
+from tests.support.servers.decoy_service import Trap
+from tests.support.servers.nginx import NAME, Nginx, below_a_path, nginx
 from tests.support.waiting import DEADLINE, eventually
 
 FILES = ROOT / "docs" / "deployment"

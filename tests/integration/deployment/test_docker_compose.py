@@ -11,7 +11,7 @@ from gossip.conf import load
 from gossip.core.members.admission_rules import Admission
 from tests.support import system
 from tests.support.child_process import ROOT, clean_environment, run_command
-from tests.support.postgres import Postgres
+from tests.support.servers.postgres import Postgres
 
 SERVICES: dict[str, dict[str, Any]] = yaml.safe_load(
     (ROOT / "docs" / "deployment" / "docker-compose.yml").read_text()

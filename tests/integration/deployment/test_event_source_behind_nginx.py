@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.chromium import chromium
-from tests.support.nginx import nginx
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.clients.chromium import chromium
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.nginx import nginx
 
 pytestmark = pytest.mark.full
 

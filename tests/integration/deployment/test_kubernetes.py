@@ -13,8 +13,9 @@ from gossip.conf.loading import load
 from gossip.core.members.admission_rules import Admission
 from gossip.host.runner import STOP_WITHIN
 from tests.support import system
-from tests.support.dns_server import available
-from tests.support.kubernetes import (
+from tests.support.network.network_namespace import in_own_network, skip_without_own_network
+from tests.support.servers.dns_server import available
+from tests.support.servers.kubernetes import (
     CONTAINER,
     DNS_CACHE,
     DOMAIN,
@@ -28,7 +29,6 @@ from tests.support.kubernetes import (
     environment,
     instruction,
 )
-from tests.support.network_namespace import in_own_network, skip_without_own_network
 from tests.support.waiting import eventually
 
 TOKEN = "a-token-of-the-test"

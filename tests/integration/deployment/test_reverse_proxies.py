@@ -13,10 +13,10 @@ import pytest
 
 from gossip.api.responses import failure
 from tests.integration.deployment.admin_login import log_in
-from tests.support.nginx import NAME, Nginx, below_a_path, nginx
-from tests.support.node_process import SERVERS, NodeProcess
-from tests.support.ports import free_port
-from tests.support.tls_client import TlsClient, dialed_by_tls
+from tests.support.clients.tls_client import TlsClient, dialed_by_tls
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import SERVERS, NodeProcess
+from tests.support.servers.nginx import NAME, Nginx, below_a_path, nginx
 
 pytestmark = pytest.mark.full
 

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.support.admin_browser import NAME, PASSWORD, Browser, make_user
-from tests.support.cluster import Cluster
-from tests.support.long_timeouts import LONG_TIMEOUTS
-from tests.support.node_process import Launch, NodeProcess
+from tests.support.clients.admin_browser import NAME, PASSWORD, Browser, make_user
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
+from tests.support.nodes.node_process import Launch, NodeProcess
 from tests.support.waiting import eventually
 
 

@@ -6,11 +6,11 @@ import httpx
 import pytest
 
 from tests.integration.node_settings import SETTINGS
-from tests.support.admin_browser import Browser, make_user
-from tests.support.multi_process_node import ScaledNode
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.postgres_databases import migrate
+from tests.support.clients.admin_browser import Browser, make_user
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import ScaledNode
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.postgres_databases import migrate
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

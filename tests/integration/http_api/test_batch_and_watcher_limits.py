@@ -7,14 +7,14 @@ import pytest
 
 from gossip.api.batches import MAX_BATCH
 from gossip.runtime.watchers import WATCHERS
-from tests.support.event_streams import read_until, watchers
+from tests.support.clients.event_streams import read_until, watchers
+from tests.support.clients.node_client import Client
+from tests.support.clients.tls_client import TlsClient
 from tests.support.marks import mostly_full
-from tests.support.multi_process_node import ScaledNode
-from tests.support.nginx import NAME, below_a_path, nginx
-from tests.support.node_client import Client
-from tests.support.node_process import Launch, NodeProcess
-from tests.support.ports import free_port
-from tests.support.tls_client import TlsClient
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import ScaledNode
+from tests.support.nodes.node_process import Launch, NodeProcess
+from tests.support.servers.nginx import NAME, below_a_path, nginx
 from tests.support.waiting import eventually
 
 TOKEN = "a-token-of-the-test"

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.support.cluster import Cluster
+from tests.support.nodes.cluster import Cluster
 from tests.support.waiting import eventually
 
 PROGRAM = """

@@ -2,7 +2,7 @@
 
 import json
 
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.node_process import NodeProcess
 
 FOREIGN = f"@0x{'1' * 64}/status"
 

@@ -8,13 +8,13 @@ import pytest
 
 from gossipnode.client import Client, StateFull, Unavailable
 from tests.integration.storage_faults import SMALL, damage
-from tests.support.admin_browser import Browser, make_user
-from tests.support.cli_process import Script
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.prometheus import prometheus
-from tests.support.shared_node import url
-from tests.support.syncing_node import catching_up
+from tests.support.clients.admin_browser import Browser, make_user
+from tests.support.clients.cli_process import Script
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
+from tests.support.nodes.syncing_node import catching_up
+from tests.support.servers.prometheus import prometheus
 from tests.support.waiting import eventually
 
 VALUE = "v" * 1_000

@@ -1,6 +1,6 @@
 """The history of events that a node keeps and shows."""
 
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 

@@ -15,10 +15,10 @@ from jsonschema_rs import validate
 
 from gossip.api.schema import document
 from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent
-from tests.support.multi_process_node import ScaledNode
-from tests.support.node_client import Client
-from tests.support.node_process import NodeProcess, started
-from tests.support.ports import free_port
+from tests.support.clients.node_client import Client
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import ScaledNode
+from tests.support.nodes.node_process import NodeProcess, started
 from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full

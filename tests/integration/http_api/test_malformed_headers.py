@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.node_process import Launch, NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import Launch, NodeProcess
 
 SEED = 1
 TOKEN = "a-token-of-enough-length"

@@ -14,8 +14,8 @@ from schemathesis.specs.openapi.checks import positive_data_acceptance
 from gossip.api.batches import MAX_BATCH
 from gossip.api.parsers import MAX_BODY
 from gossip.api.schema import document
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
 
 pytestmark = pytest.mark.full
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.support.manual import commands
-from tests.support.manual_shell import ELSEWHERE, CheckoutShell
+from tests.support.docs.manual import commands
+from tests.support.docs.manual_shell import ELSEWHERE, CheckoutShell
 from tests.support.system import program
 
 pytestmark = pytest.mark.full

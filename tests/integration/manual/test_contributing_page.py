@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.manual import text_of
-from tests.support.manual_shell import CheckoutShell
+from tests.support.docs.manual import text_of
+from tests.support.docs.manual_shell import CheckoutShell
 from tests.support.system import program
 
 pytestmark = pytest.mark.full

@@ -11,11 +11,11 @@ import pytest
 
 from gossip.stores.location import SQLITE_FILE
 from tests.support.child_process import BackgroundProcess
-from tests.support.long_timeouts import LONG_TIMEOUTS
-from tests.support.manual import Command, code_blocks, commands, python_files, text_of
-from tests.support.manual_shell import ManualShell
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.docs.manual import Command, code_blocks, commands, python_files, text_of
+from tests.support.docs.manual_shell import ManualShell
+from tests.support.network.ports import free_ports
+from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full

@@ -10,8 +10,8 @@ import pytest
 from gossip.api.urls import VIEWS
 from gossip.services import ChangeKind
 from tests.support.child_process import BackgroundProcess, clean_environment, run_python
-from tests.support.manual import Command, code_blocks, commands, text_of
-from tests.support.manual_shell import CheckoutShell
+from tests.support.docs.manual import Command, code_blocks, commands, text_of
+from tests.support.docs.manual_shell import CheckoutShell
 from tests.support.system import program
 from tests.support.waiting import eventually
 

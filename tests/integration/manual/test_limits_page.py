@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.support.manual import Command
-from tests.support.manual_shell import CheckoutShell
+from tests.support.docs.manual import Command
+from tests.support.docs.manual_shell import CheckoutShell
 
 
 @pytest.mark.full

@@ -15,12 +15,12 @@ from threading import Event
 import pytest
 
 from tests.support.child_process import ROOT, run_python
-from tests.support.cluster import Cluster, with_key
-from tests.support.manual import Command, code_blocks, commands, text_of
-from tests.support.manual_shell import ManualShell
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port, free_ports
-from tests.support.prometheus import Prometheus, configured
+from tests.support.docs.manual import Command, code_blocks, commands, text_of
+from tests.support.docs.manual_shell import ManualShell
+from tests.support.network.ports import free_port, free_ports
+from tests.support.nodes.cluster import Cluster, with_key
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.prometheus import Prometheus, configured
 from tests.support.system import program
 from tests.support.waiting import eventually
 

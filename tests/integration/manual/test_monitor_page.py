@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.manual_shell import CheckoutShell
+from tests.support.docs.manual_shell import CheckoutShell
 from tests.support.system import program
 
 pytestmark = pytest.mark.full

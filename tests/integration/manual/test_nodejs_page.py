@@ -7,10 +7,10 @@ import pytest
 
 from gossipnode.client import Client
 from tests.support.child_process import BackgroundProcess, clean_environment, run_command
-from tests.support.cluster import Cluster
-from tests.support.manual import code_blocks, text_of
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.docs.manual import code_blocks, text_of
+from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.system import program
 from tests.support.waiting import eventually
 

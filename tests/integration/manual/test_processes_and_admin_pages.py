@@ -6,10 +6,10 @@ from contextlib import closing
 
 import pytest
 
-from tests.support.admin_browser import Browser
-from tests.support.manual import Command, text_of
-from tests.support.manual_shell import CheckoutShell
-from tests.support.multi_process_node import ScaledNode
+from tests.support.clients.admin_browser import Browser
+from tests.support.docs.manual import Command, text_of
+from tests.support.docs.manual_shell import CheckoutShell
+from tests.support.nodes.multi_process_node import ScaledNode
 from tests.support.system import program
 
 pytestmark = pytest.mark.full

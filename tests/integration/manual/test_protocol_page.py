@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from tests.support.child_process import clean_environment
-from tests.support.cli_process import Script
-from tests.support.long_timeouts import LONG_TIMEOUTS
-from tests.support.manual import printed_lines, python_files
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.clients.cli_process import Script
+from tests.support.docs.manual import printed_lines, python_files
+from tests.support.network.ports import free_port
+from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full

@@ -7,14 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.admin_browser import NAME, PASSWORD, Browser
 from tests.support.child_process import BackgroundProcess, clean_environment, run_python
-from tests.support.long_timeouts import LONG_TIMEOUTS
-from tests.support.manual import code_blocks, named_python_files, text_of
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.raw_sockets import listens
-from tests.support.temporary_projects import append_to_files
+from tests.support.clients.admin_browser import NAME, PASSWORD, Browser
+from tests.support.clients.raw_sockets import listens
+from tests.support.docs.manual import code_blocks, named_python_files, text_of
+from tests.support.network.ports import free_port
+from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.sites.temporary_projects import append_to_files
 from tests.support.waiting import eventually
 
 GUIDE = "docs/django/install.md"

@@ -9,21 +9,21 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from tests.support.admin_browser import NAME, PASSWORD, Browser
 from tests.support.child_process import ROOT, run_command
-from tests.support.manual import Command, console_blocks, text_of
-from tests.support.manual_shell import ManualShell
-from tests.support.network_namespace import (
+from tests.support.clients.admin_browser import NAME, PASSWORD, Browser
+from tests.support.clients.node_client import Client
+from tests.support.clients.terminal import OnTerminal
+from tests.support.docs.manual import Command, console_blocks, text_of
+from tests.support.docs.manual_shell import ManualShell
+from tests.support.network.network_namespace import (
     Machine,
     add_switch,
     in_own_network,
     skip_without_own_network,
 )
-from tests.support.node_client import Client
-from tests.support.node_process import NodeProcess
-from tests.support.redis_server import valkey
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.redis_server import valkey
 from tests.support.system import program
-from tests.support.terminal import OnTerminal
 from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full

@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from tests.support.child_process import BackgroundProcess
-from tests.support.manual import Command, code_blocks, commands, python_files, text_of
-from tests.support.manual_shell import ManualShell
-from tests.support.node_client import Client
-from tests.support.ports import free_ports
-from tests.support.raw_sockets import listens
+from tests.support.clients.node_client import Client
+from tests.support.clients.raw_sockets import listens
+from tests.support.docs.manual import Command, code_blocks, commands, python_files, text_of
+from tests.support.docs.manual_shell import ManualShell
+from tests.support.network.ports import free_ports
 from tests.support.waiting import eventually
 
 PAGE = "docs/django/serve.md"

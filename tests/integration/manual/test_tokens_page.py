@@ -6,8 +6,8 @@ from secrets import token_hex
 
 import pytest
 
-from tests.support.manual import code_blocks, commands, text_of
-from tests.support.manual_shell import CheckoutShell
+from tests.support.docs.manual import code_blocks, commands, text_of
+from tests.support.docs.manual_shell import CheckoutShell
 from tests.support.system import program
 
 pytestmark = pytest.mark.full

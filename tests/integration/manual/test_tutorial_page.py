@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from tests.support.child_process import ROOT
-from tests.support.manual import commands
-from tests.support.manual_shell import ManualShell
-from tests.support.ports import free_ports
+from tests.support.docs.manual import commands
+from tests.support.docs.manual_shell import ManualShell
+from tests.support.network.ports import free_ports
 
 READS = re.compile(r"gossipnode (get|members|health) |cat |tail ")
 """Matches the read-only commands, which the test retries because replication may take a moment.

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from gossip.conf.variables import VARIABLES
-from tests.support.manual import MAKEFILES, PAGES, name_of, text_of
+from tests.support.docs.manual import MAKEFILES, PAGES, name_of, text_of
 
 OF_THE_COMMAND = {
     *("GOSSIP_URL", "GOSSIP_TOKEN"),

@@ -7,7 +7,7 @@ import pytest
 
 from tests.support import system
 from tests.support.child_process import run_command
-from tests.support.prometheus import RULES
+from tests.support.servers.prometheus import RULES
 
 pytestmark = pytest.mark.full
 

@@ -8,12 +8,12 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests.integration.storage_faults import locked
-from tests.support.cluster import Cluster
-from tests.support.faketime import LIBRARY, Clock
-from tests.support.multi_process_node import ScaledNode
-from tests.support.node_process import NodeProcess, cpu_seconds, resident
-from tests.support.ports import free_port
-from tests.support.prometheus import RULES, Prometheus, prometheus
+from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.faketime import LIBRARY, Clock
+from tests.support.nodes.multi_process_node import ScaledNode
+from tests.support.nodes.node_process import NodeProcess, cpu_seconds, resident
+from tests.support.servers.prometheus import RULES, Prometheus, prometheus
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cluster import Cluster
-from tests.support.manual import code_blocks, text_of
-from tests.support.prometheus import configured
+from tests.support.docs.manual import code_blocks, text_of
+from tests.support.nodes.cluster import Cluster
+from tests.support.servers.prometheus import configured
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

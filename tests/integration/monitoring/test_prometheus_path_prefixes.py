@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cluster import Cluster
-from tests.support.nginx import nginx
-from tests.support.ports import free_port
-from tests.support.prometheus import configured
+from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import Cluster
+from tests.support.servers.nginx import nginx
+from tests.support.servers.prometheus import configured
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

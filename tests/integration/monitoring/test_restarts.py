@@ -5,12 +5,12 @@ import sys
 import httpx
 import pytest
 
-from tests.support.cluster import Cluster
-from tests.support.manual import code_blocks, text_of
-from tests.support.manual_shell import ManualShell
-from tests.support.multi_process_node import ScaledNode
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.docs.manual import code_blocks, text_of
+from tests.support.docs.manual_shell import ManualShell
+from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.multi_process_node import ScaledNode
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full

@@ -14,11 +14,11 @@ from typing import Any
 import pytest
 
 from tests.gossip.cache.site.process import Site
-from tests.support.multi_process_node import ScaledNode, Worker
-from tests.support.network_fault_proxy import Network
-from tests.support.node_client import dialed
-from tests.support.ports import free_port
-from tests.support.redis_server import valkey
+from tests.support.clients.node_client import dialed
+from tests.support.network.network_fault_proxy import Network
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import ScaledNode, Worker
+from tests.support.servers.redis_server import valkey
 from tests.support.waiting import eventually
 
 KEY = "{gossip}:cache:1:view"

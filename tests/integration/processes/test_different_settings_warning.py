@@ -8,9 +8,9 @@ from contextlib import ExitStack
 import pytest
 
 from tests.support.child_process import running_process
-from tests.support.multi_process_node import Worker
-from tests.support.node_process import Launch, NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import Worker
+from tests.support.nodes.node_process import Launch, NodeProcess
 from tests.support.waiting import DEADLINE, eventually
 
 

@@ -8,9 +8,9 @@ from subprocess import PIPE
 import pytest
 
 from tests.support.child_process import running_process
-from tests.support.closed_port import CLOSED
 from tests.support.marks import mostly_full
-from tests.support.temporary_projects import Project
+from tests.support.network.closed_port import CLOSED
+from tests.support.sites.temporary_projects import Project
 
 WRITE = "services.set('k', {!r}).data"
 PRELUDE = """

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from tests.integration.node_settings import SETTINGS
-from tests.support.node_client import dialed
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.clients.node_client import dialed
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 PROGRAM = """

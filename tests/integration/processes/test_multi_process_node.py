@@ -8,9 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.support.long_timeouts import LONG_TIMEOUTS
-from tests.support.multi_process_node import Mixed
-from tests.support.node_client import dialed
+from tests.support.clients.node_client import dialed
+from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
+from tests.support.nodes.multi_process_node import Mixed
 from tests.support.waiting import DEADLINE, eventually
 
 

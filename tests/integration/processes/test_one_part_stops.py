@@ -9,10 +9,10 @@ import pytest
 
 from gossip.core.health import by_kind
 from tests.support.child_process import BackgroundProcess
-from tests.support.cli_process import Script
-from tests.support.multi_process_node import ScaledNode
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.clients.cli_process import Script
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import ScaledNode
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

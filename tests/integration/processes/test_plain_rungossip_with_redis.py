@@ -8,10 +8,10 @@ import pytest
 
 from gossip.stores.location import SQLITE_FILE
 from tests.support.child_process import clean_environment, run_python
-from tests.support.multi_process_node import Worker
-from tests.support.node_process import Launch, NodeProcess
-from tests.support.ports import free_port
-from tests.support.redis_server import valkey
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import Worker
+from tests.support.nodes.node_process import Launch, NodeProcess
+from tests.support.servers.redis_server import valkey
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

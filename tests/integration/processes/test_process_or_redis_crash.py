@@ -6,12 +6,12 @@ from typing import Self
 
 import pytest
 
-from tests.support.multi_process_node import Mixed, Worker
-from tests.support.network_fault_proxy import Network, Trouble
-from tests.support.node_client import Client
-from tests.support.ports import free_port
+from tests.support.clients.node_client import Client
+from tests.support.clients.writes_during_faults import audited, standing_by, written_to
+from tests.support.network.network_fault_proxy import Network, Trouble
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import Mixed, Worker
 from tests.support.waiting import eventually
-from tests.support.writes_during_faults import audited, standing_by, written_to
 
 
 def test_the_standby_replaces_a_killed_worker_and_the_node_stays_a_member(mixed: Mixed) -> None:

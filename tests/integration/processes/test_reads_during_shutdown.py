@@ -11,9 +11,9 @@ from threading import Event
 import pytest
 from websockets.sync.client import connect
 
-from tests.support.frames import join, root
-from tests.support.multi_process_node import ScaledNode
-from tests.support.node_process import Launch, NodeProcess
+from tests.support.core.frames import join, root
+from tests.support.nodes.multi_process_node import ScaledNode
+from tests.support.nodes.node_process import Launch, NodeProcess
 from tests.support.waiting import eventually
 
 PATHS = (

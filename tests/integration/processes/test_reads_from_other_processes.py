@@ -15,11 +15,11 @@ import pytest
 
 from gossip.rpc.read_cache import MAX_BYTES
 from tests.integration.node_settings import SETTINGS
-from tests.support.multi_process_node import ScaledNode
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.python_process import Shell, shell
-from tests.support.raw_sockets import listens
+from tests.support.clients.raw_sockets import listens
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import ScaledNode
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.sites.python_process import Shell, shell
 from tests.support.waiting import eventually
 
 

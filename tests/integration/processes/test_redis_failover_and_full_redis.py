@@ -7,10 +7,10 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.support.multi_process_node import ScaledNode
-from tests.support.network_fault_proxy import Network
-from tests.support.ports import free_port
-from tests.support.redis_server import Valkey, valkey
+from tests.support.network.network_fault_proxy import Network
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import ScaledNode
+from tests.support.servers.redis_server import Valkey, valkey
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

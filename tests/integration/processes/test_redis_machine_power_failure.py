@@ -6,13 +6,13 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.support.multi_process_node import ScaledNode
-from tests.support.network_namespace import (
+from tests.support.network.network_namespace import (
     add_address,
     in_own_network,
     remove_address,
     skip_without_own_network,
 )
+from tests.support.nodes.multi_process_node import ScaledNode
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.support.multi_process_node import ScaledNode
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import ScaledNode
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

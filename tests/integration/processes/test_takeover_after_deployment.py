@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.support.node_process import Launch, started
-from tests.support.shop_project import SEPARATE, Shop
+from tests.support.nodes.node_process import Launch, started
+from tests.support.sites.shop_project import SEPARATE, Shop
 from tests.support.waiting import eventually
 
 NEW_CODE = """

@@ -6,10 +6,10 @@ from itertools import count
 
 import pytest
 
-from tests.support.multi_process_node import Mixed, Worker
+from tests.support.clients.writes_during_faults import audited, standing_by, written_to
+from tests.support.nodes.multi_process_node import Mixed, Worker
+from tests.support.nodes.worker_crash_points import COMMITTED, WRITING
 from tests.support.waiting import eventually
-from tests.support.worker_crash_points import COMMITTED, WRITING
-from tests.support.writes_during_faults import audited, standing_by, written_to
 
 pytestmark = pytest.mark.full
 
@@ -29,7 +29,7 @@ class HaltingWorker(Worker):
         return [
             sys.executable,
             "-m",
-            "tests.support.worker_crash_points",
+            "tests.support.nodes.worker_crash_points",
             self.step,
             self.number.name,
             "20",

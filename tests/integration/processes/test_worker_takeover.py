@@ -10,10 +10,10 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from tests.integration.node_settings import SETTINGS
-from tests.support.multi_process_node import ScaledNode, Worker
-from tests.support.node_process import Launch, NodeProcess
-from tests.support.ports import free_port
-from tests.support.python_process import Shell, shell
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import ScaledNode, Worker
+from tests.support.nodes.node_process import Launch, NodeProcess
+from tests.support.sites.python_process import Shell, shell
 from tests.support.waiting import eventually
 
 

@@ -4,7 +4,7 @@ import msgspec
 from websockets.exceptions import ConnectionClosed
 from websockets.sync.connection import Connection
 
-from tests.support.node_client import Client
+from tests.support.clients.node_client import Client
 from tests.support.waiting import PROMPTLY
 
 

@@ -14,9 +14,9 @@ import httpx
 import pytest
 
 from gossip.admin.login_limit import ATTEMPTS
-from tests.support.nginx import NAME, nginx
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.nginx import NAME, nginx
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

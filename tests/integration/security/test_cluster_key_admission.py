@@ -12,10 +12,10 @@ from gossip.conf.cluster_key import new_key, read_key, write_key
 from tests.integration.cluster_keys import NOT_ADMITTED, all_accept, give, keys_file
 from tests.integration.management_commands import gossip
 from tests.integration.node_settings import SETTINGS
-from tests.support.background_writes import Traffic
-from tests.support.cluster import Cluster
-from tests.support.node_client import dialed
-from tests.support.node_process import NodeProcess
+from tests.support.clients.background_writes import Traffic
+from tests.support.clients.node_client import dialed
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 

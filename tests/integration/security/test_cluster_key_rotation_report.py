@@ -7,8 +7,8 @@ import pytest
 from gossip.conf.cluster_key import new_key, write_key
 from tests.integration.cluster_keys import give
 from tests.integration.management_commands import gossip
-from tests.support.cluster import Cluster
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

@@ -10,14 +10,14 @@ from gossip.conf.cluster_key import new_key, read_key, write_key
 from tests.integration.cluster_keys import all_accept, give
 from tests.integration.node_settings import SETTINGS
 from tests.integration.security.link_observations import encryption
-from tests.support.background_writes import Traffic
-from tests.support.cluster import Cluster
-from tests.support.earlier_releases import RELEASE_0_2, RELEASE_0_3, checkout, run_from
+from tests.support.clients.background_writes import Traffic
+from tests.support.clients.node_client import Client
 from tests.support.marks import mostly_full
-from tests.support.multi_process_node import ScaledNode
-from tests.support.node_client import Client
-from tests.support.node_process import SERVERS, Launch, NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.earlier_releases import RELEASE_0_2, RELEASE_0_3, checkout, run_from
+from tests.support.nodes.multi_process_node import ScaledNode
+from tests.support.nodes.node_process import SERVERS, Launch, NodeProcess
 from tests.support.waiting import eventually
 
 KEY, NEW_KEY = (write_key(new_key()) for _ in range(2))

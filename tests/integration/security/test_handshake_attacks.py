@@ -19,10 +19,10 @@ from gossip.conf.cluster_key import new_key, read_key, write_key
 from tests.integration.cluster_keys import NOT_ADMITTED, give
 from tests.integration.node_settings import SETTINGS
 from tests.integration.security.link_observations import kind, rest
-from tests.support.frames import exchange
+from tests.support.core.frames import exchange
 from tests.support.marks import mostly_full
-from tests.support.node_process import SERVERS, Launch, NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import SERVERS, Launch, NodeProcess
 from tests.support.waiting import PROMPTLY, eventually
 
 KEY, OTHER_KEY = (write_key(new_key()) for _ in range(2))

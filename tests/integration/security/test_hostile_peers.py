@@ -11,10 +11,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.support.closed_port import CLOSED
-from tests.support.cluster import Cluster
-from tests.support.node_client import dialed, frame
-from tests.support.node_process import SERVERS, NodeProcess
+from tests.support.clients.node_client import dialed, frame
+from tests.support.network.closed_port import CLOSED
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import SERVERS, NodeProcess
 from tests.support.waiting import eventually
 
 MEMORY = 20_000_000

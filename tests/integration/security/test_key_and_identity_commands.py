@@ -8,8 +8,8 @@ from gossip.conf import load
 from gossip.conf.admission_files import AdmissionFiles
 from tests.integration.management_commands import gossip
 from tests.support.child_process import run_python
-from tests.support.node_process import NodeProcess, started
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess, started
 
 
 @pytest.fixture

@@ -12,12 +12,12 @@ from typing import NamedTuple
 import httpx
 import pytest
 
-from tests.support.certificate import certified
 from tests.support.child_process import ROOT, run_command
-from tests.support.manual import code_blocks
-from tests.support.nginx import Nginx, nginx
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.docs.manual import code_blocks
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.certificate import certified
+from tests.support.servers.nginx import Nginx, nginx
 from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full

@@ -23,15 +23,15 @@ from gossip.conf.cluster_key import new_key, write_key
 from gossipnode.client import Client as Program
 from tests.integration.cluster_keys import NOT_ADMITTED
 from tests.integration.security.link_observations import encryption, rest
-from tests.support.manual import code_blocks, text_of
-from tests.support.network_namespace import (
+from tests.support.clients.node_client import Client, frame
+from tests.support.docs.manual import code_blocks, text_of
+from tests.support.network.network_namespace import (
     Machine,
     add_switch,
     in_own_network,
     skip_without_own_network,
 )
-from tests.support.node_client import Client, frame
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import PROMPTLY, eventually
 
 pytestmark = pytest.mark.full

@@ -13,13 +13,13 @@ from pathlib import Path
 import pytest
 
 from tests.support.child_process import BackgroundProcess, run_command
-from tests.support.closed_port import CLOSED
+from tests.support.clients.raw_sockets import listens
 from tests.support.marks import mostly_full
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.raw_sockets import listens
+from tests.support.network.closed_port import CLOSED
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.sites.temporary_projects import ADMIN, SITE, Project
 from tests.support.system import program
-from tests.support.temporary_projects import ADMIN, SITE, Project
 from tests.support.waiting import eventually
 
 WRITE = "services.set('k', 'laptop').data"

@@ -10,16 +10,16 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
-from tests.support.admin_browser import NAME, PASSWORD, Browser
 from tests.support.child_process import ROOT, checkout_environment, run_python
-from tests.support.chromium import Visit, chromium
-from tests.support.example_site import Instance, Server, copy
-from tests.support.long_timeouts import LONG_TIMEOUTS
-from tests.support.manual import code_blocks, text_of
+from tests.support.clients.admin_browser import NAME, PASSWORD, Browser
+from tests.support.clients.chromium import Visit, chromium
+from tests.support.docs.manual import code_blocks, text_of
 from tests.support.marks import mostly_full
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port, free_ports
-from tests.support.syncing_node import catching_up
+from tests.support.network.ports import free_port, free_ports
+from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.syncing_node import catching_up
+from tests.support.sites.example_site import Instance, Server, copy
 from tests.support.waiting import eventually
 
 

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.support.node_process import NodeProcess
-from tests.support.python_process import Shell, shell
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.sites.python_process import Shell, shell
 
 BESIDE_THE_ORM = """
 import gevent

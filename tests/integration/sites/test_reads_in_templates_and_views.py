@@ -10,9 +10,9 @@ from importlib.metadata import version
 import pytest
 
 from tests.support.child_process import BackgroundProcess
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.temporary_projects import SITE, Project
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.sites.temporary_projects import SITE, Project
 from tests.support.waiting import eventually
 
 RENDER = """

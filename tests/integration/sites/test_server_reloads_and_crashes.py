@@ -19,16 +19,16 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import example_site as example
 from tests.support.child_process import run_python
-from tests.support.example_site import Instance, Server
-from tests.support.manual import text_of
-from tests.support.network_fault_proxy import Network, Trouble
-from tests.support.node_client import Client, dialed
-from tests.support.node_process import NodeProcess, has_ended, started
-from tests.support.ports import free_port
-from tests.support.raw_sockets import get, opened, read_to_end
-from tests.support.temporary_projects import append_to_files
+from tests.support.clients.node_client import Client, dialed
+from tests.support.clients.raw_sockets import get, opened, read_to_end
+from tests.support.docs.manual import text_of
+from tests.support.network.network_fault_proxy import Network, Trouble
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess, has_ended, started
+from tests.support.sites import example_site as example
+from tests.support.sites.example_site import Instance, Server
+from tests.support.sites.temporary_projects import append_to_files
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import example_site
 from tests.support.child_process import run_python
-from tests.support.example_site import Instance, Server
-from tests.support.ports import free_port
-from tests.support.python_process import shell
-from tests.support.temporary_projects import append_to_files
+from tests.support.network.ports import free_port
+from tests.support.sites import example_site
+from tests.support.sites.example_site import Instance, Server
+from tests.support.sites.python_process import shell
+from tests.support.sites.temporary_projects import append_to_files
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from tests.support.child_process import BackgroundProcess
-from tests.support.node_client import Client
-from tests.support.ports import free_port
+from tests.support.clients.node_client import Client
+from tests.support.network.ports import free_port
+from tests.support.sites.temporary_projects import Project
 from tests.support.system import program
-from tests.support.temporary_projects import Project
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

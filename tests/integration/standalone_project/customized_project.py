@@ -4,9 +4,9 @@ from contextlib import contextmanager
 
 import httpx
 
-from tests.support.admin_browser import NAME, PASSWORD
-from tests.support.node_process import Launch
-from tests.support.temporary_projects import Checkout
+from tests.support.clients.admin_browser import NAME, PASSWORD
+from tests.support.nodes.node_process import Launch
+from tests.support.sites.temporary_projects import Checkout
 
 SETTINGS, URLS, ROUTING = (f"gossipnode/{name}.py" for name in ("settings", "urls", "routing"))
 

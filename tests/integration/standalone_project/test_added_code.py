@@ -10,8 +10,8 @@ import httpx
 import pytest
 from websockets.sync.client import connect
 
-from tests.support.node_process import Launch, started
-from tests.support.temporary_projects import Checkout
+from tests.support.nodes.node_process import Launch, started
+from tests.support.sites.temporary_projects import Checkout
 from tests.support.waiting import eventually
 
 SETTINGS, URLS, ROUTING = (f"gossipnode/{name}.py" for name in ("settings", "urls", "routing"))

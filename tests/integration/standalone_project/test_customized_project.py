@@ -25,11 +25,11 @@ from tests.integration.standalone_project.customized_project import (
     serving,
     statuses,
 )
-from tests.support.admin_browser import NAME, PASSWORD, Browser
-from tests.support.cluster import Cluster, with_key
-from tests.support.manual import commands, fenced_blocks, python_files, text_of
-from tests.support.node_process import Launch, started
-from tests.support.temporary_projects import Checkout
+from tests.support.clients.admin_browser import NAME, PASSWORD, Browser
+from tests.support.docs.manual import commands, fenced_blocks, python_files, text_of
+from tests.support.nodes.cluster import Cluster, with_key
+from tests.support.nodes.node_process import Launch, started
+from tests.support.sites.temporary_projects import Checkout
 from tests.support.waiting import eventually
 
 GATE = "MIDDLEWARE.insert(0, 'shop.views.gate')"

@@ -19,7 +19,7 @@ from tests.integration.standalone_project.customized_project import (
     serving,
     statuses,
 )
-from tests.support.admin_browser import Browser
+from tests.support.clients.admin_browser import Browser
 from tests.support.waiting import eventually
 
 JWT = "rest_framework_simplejwt.authentication.JWTAuthentication"

@@ -7,7 +7,7 @@ import signal
 
 import pytest
 
-from tests.support.shop_project import SEPARATE, SETTINGS, USER, Shop
+from tests.support.sites.shop_project import SEPARATE, SETTINGS, USER, Shop
 
 DRAFT = "RemoveField('Order', 'item')"
 KILLS = """

@@ -10,9 +10,9 @@ import sys
 import pytest
 
 from tests.support.child_process import ROOT, run_command
-from tests.support.node_process import Launch
-from tests.support.shop_project import SEPARATE, Shop
-from tests.support.temporary_projects import Checkout
+from tests.support.nodes.node_process import Launch
+from tests.support.sites.shop_project import SEPARATE, Shop
+from tests.support.sites.temporary_projects import Checkout
 
 SETTINGS = "gossipnode/settings.py"
 APP = {SETTINGS: 'INSTALLED_APPS += ["shop"]', "shop/__init__.py": ""}

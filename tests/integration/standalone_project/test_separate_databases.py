@@ -11,15 +11,15 @@ from contextlib import ExitStack, closing
 import httpx
 import pytest
 
-from tests.support.admin_browser import Browser
 from tests.support.child_process import ROOT, run_command
-from tests.support.earlier_releases import RELEASE_0_7, checkout
-from tests.support.hanging_postgres import hanging
-from tests.support.manual import commands, python_files, text_of
-from tests.support.node_process import Launch, NodeProcess
-from tests.support.ports import free_port
-from tests.support.postgres import postgres
-from tests.support.shop_project import (
+from tests.support.clients.admin_browser import Browser
+from tests.support.docs.manual import commands, python_files, text_of
+from tests.support.network.ports import free_port
+from tests.support.nodes.earlier_releases import RELEASE_0_7, checkout
+from tests.support.nodes.node_process import Launch, NodeProcess
+from tests.support.servers.hanging_postgres import hanging
+from tests.support.servers.postgres import postgres
+from tests.support.sites.shop_project import (
     GUIDE,
     SAME_COOKIES,
     SEPARATE,
@@ -28,7 +28,7 @@ from tests.support.shop_project import (
     USER,
     Shop,
 )
-from tests.support.temporary_projects import Checkout
+from tests.support.sites.temporary_projects import Checkout
 from tests.support.waiting import eventually
 
 [DROP] = python_files(GUIDE, "drop.py")

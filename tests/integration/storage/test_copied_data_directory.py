@@ -6,12 +6,12 @@ from pathlib import Path
 import pytest
 
 from tests.support.child_process import BackgroundProcess
-from tests.support.earlier_releases import RELEASE_0_4, checkout, run_from
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.postgres import Postgres
-from tests.support.raw_sockets import listens
-from tests.support.temporary_projects import SITE, Project
+from tests.support.clients.raw_sockets import listens
+from tests.support.network.ports import free_port
+from tests.support.nodes.earlier_releases import RELEASE_0_4, checkout, run_from
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.postgres import Postgres
+from tests.support.sites.temporary_projects import SITE, Project
 from tests.support.waiting import eventually
 
 

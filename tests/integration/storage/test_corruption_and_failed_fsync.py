@@ -12,8 +12,8 @@ from tests.integration.management_commands import gossip
 from tests.integration.node_settings import SETTINGS
 from tests.support import system
 from tests.support.child_process import run_command
-from tests.support.cluster import Cluster
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 FAILING_FLUSH = """

@@ -10,11 +10,11 @@ from contextlib import closing
 import pytest
 
 from gossip.stores.location import SQLITE_FILE
-from tests.support.cli_process import Script
-from tests.support.multi_process_node import ScaledNode, Worker
-from tests.support.node_process import Launch, NodeProcess, migrated, started
-from tests.support.ports import free_port
-from tests.support.temporary_projects import Project
+from tests.support.clients.cli_process import Script
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import ScaledNode, Worker
+from tests.support.nodes.node_process import Launch, NodeProcess, migrated, started
+from tests.support.sites.temporary_projects import Project
 from tests.support.waiting import eventually
 
 SITE = {

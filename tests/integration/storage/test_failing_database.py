@@ -10,9 +10,9 @@ import pytest
 from tests.integration.management_commands import WITHOUT_PRIVILEGE
 from tests.integration.node_settings import SETTINGS
 from tests.integration.storage_faults import locked
-from tests.support.cluster import Cluster
 from tests.support.marks import mostly_full
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 LARGE = "x" * 100_000

@@ -11,10 +11,10 @@ import pytest
 
 from tests.support import system
 from tests.support.child_process import run_command
-from tests.support.earlier_releases import RELEASE_0_11, checkout
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.postgres import Postgres
+from tests.support.network.ports import free_port
+from tests.support.nodes.earlier_releases import RELEASE_0_11, checkout
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.postgres import Postgres
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

@@ -10,13 +10,13 @@ from time import monotonic
 import pytest
 
 from tests.integration.node_settings import SETTINGS
-from tests.support.admin_browser import Browser
-from tests.support.hanging_postgres import hanging
-from tests.support.multi_process_node import ScaledNode
-from tests.support.node_process import Launch, NodeProcess
-from tests.support.ports import free_port
-from tests.support.postgres import Postgres
-from tests.support.postgres_databases import migrate
+from tests.support.clients.admin_browser import Browser
+from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import ScaledNode
+from tests.support.nodes.node_process import Launch, NodeProcess
+from tests.support.servers.hanging_postgres import hanging
+from tests.support.servers.postgres import Postgres
+from tests.support.servers.postgres_databases import migrate
 from tests.support.waiting import PROMPTLY, eventually
 
 pytestmark = pytest.mark.full

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 from tests.integration.management_commands import gossip
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
-from tests.support.postgres import Postgres
-from tests.support.postgres_databases import database, settings
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.postgres import Postgres
+from tests.support.servers.postgres_databases import database, settings
 from tests.support.waiting import eventually
 
 __all__ = ["database", "settings"]

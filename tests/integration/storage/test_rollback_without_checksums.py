@@ -3,9 +3,9 @@
 import pytest
 
 from tests.support.child_process import run_command
-from tests.support.earlier_releases import RELEASE_0_11, checkout, run_from
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.earlier_releases import RELEASE_0_11, checkout, run_from
+from tests.support.nodes.node_process import NodeProcess
 
 pytestmark = pytest.mark.full
 

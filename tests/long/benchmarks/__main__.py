@@ -35,8 +35,8 @@ from tests.long.benchmarks import (
 )
 from tests.long.benchmarks.case import Values
 from tests.long.benchmarks.record import Record, measured_revision
-from tests.support.git_revision import ROOT
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.proofs.git_revision import ROOT
 
 KEPT = ROOT / ".benchmarks.jsonl"
 CASES = {

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from tests.gossip.cache.site.process import Site
 from tests.long.benchmarks.case import Case, Figure, Unit, Values
-from tests.support.ports import free_port
-from tests.support.redis_server import valkey
+from tests.support.network.ports import free_port
+from tests.support.servers.redis_server import valkey
 
 ROUNDS = 9
 CALLS = 2_000

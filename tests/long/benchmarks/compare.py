@@ -25,8 +25,8 @@ from tests.long.benchmarks.case import Unit
 from tests.long.benchmarks.contenders import watched
 from tests.long.benchmarks.nodes import cluster, cpu
 from tests.long.benchmarks.three_nodes import Cost
-from tests.support.cluster import Cluster
-from tests.support.node_process import ROOT
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import ROOT
 
 SECONDS = 20
 """Seconds for which idling and tag changes are each measured, to span several periodic tasks."""

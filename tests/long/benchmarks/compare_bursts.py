@@ -16,8 +16,8 @@ from pathlib import Path
 from tests.long.benchmarks import many
 from tests.long.benchmarks.case import Values
 from tests.long.benchmarks.contenders import watched
-from tests.support.cluster import Cluster
-from tests.support.node_process import ROOT
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import ROOT
 
 
 async def _measure(cluster: Cluster) -> Values:

@@ -19,8 +19,8 @@ from tests.long.benchmarks.flooding import longest_answer
 from tests.long.benchmarks.http import get
 from tests.long.benchmarks.load import CONNECTIONS, flood, masked, requests, updates, write
 from tests.long.benchmarks.nodes import cpu, settle
-from tests.support.node_process import ROOT, Launch, NodeProcess
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import ROOT, Launch, NodeProcess
 
 FRAMES = 16_000
 LOAD_SECONDS = 0.5

@@ -23,8 +23,8 @@ from tests.long.benchmarks.http import Connection, write_once
 from tests.long.benchmarks.nodes import PATIENCE
 from tests.long.benchmarks.serf import Agent, Rpc
 from tests.long.benchmarks.streams import Stream, following, posting
-from tests.support.cluster import Cluster
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess
 
 Send = Callable[[str, str], Awaitable[None]]
 """Sends a `message` or a `write` that has the given subject, and waits for the response."""

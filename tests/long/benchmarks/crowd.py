@@ -14,10 +14,10 @@ from websockets.exceptions import ConnectionClosed
 from gossip.core.replica.entries import Entry
 from tests.long.benchmarks.case import Case, Figure, Unit, Values
 from tests.long.benchmarks.nodes import PATIENCE, cpu, settle, single
-from tests.support.frames import WALL, exchange, record, row, rows
-from tests.support.member_table import death, deliver_rows, listening
-from tests.support.node_client import Client, Peer, dialed
-from tests.support.node_process import NodeProcess
+from tests.support.clients.node_client import Client, Peer, dialed
+from tests.support.core.frames import WALL, exchange, record, row, rows
+from tests.support.core.member_table import death, deliver_rows, listening
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 FEW, WATCHED, MANY = 100, 2_000, 10_000

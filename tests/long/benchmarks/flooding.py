@@ -12,7 +12,7 @@ from tests.long.benchmarks.case import Case, Figure, Unit, Values
 from tests.long.benchmarks.http import Connection, get
 from tests.long.benchmarks.load import flood, masked, updates
 from tests.long.benchmarks.nodes import TICK, settle, single
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.node_process import NodeProcess
 
 FRAMES = 20_000
 """The total number of frames from all peers, so that both kinds of flood are the same size."""

@@ -7,11 +7,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.long.benchmarks.case import Case, Figure, Unit, Values
-from tests.support.acknowledged_writes import Ledger
-from tests.support.cluster import Cluster
-from tests.support.network_fault_proxy import Network
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.clients.acknowledged_writes import Ledger
+from tests.support.network.network_fault_proxy import Network
+from tests.support.network.ports import free_ports
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import NodeProcess
 
 NODES = 10
 APART = 30

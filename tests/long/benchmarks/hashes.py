@@ -11,7 +11,7 @@ from gossip.core.replica.tombstone_hashes import RECORD_BYTES
 from gossip.stores.location import SQLITE_FILE
 from tests.long.benchmarks.case import Case, Figure, Unit, Values
 from tests.long.benchmarks.nodes import PATIENCE, settle, single, start
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.node_process import NodeProcess
 
 HASHES = Limits().tombstone_hashes
 BLOCK = 1_000

@@ -16,8 +16,8 @@ from gossipnode.client import Client, Write, in_batches
 from tests.long.benchmarks.case import Case, Figure, Unit, Values
 from tests.long.benchmarks.documents import document
 from tests.long.benchmarks.nodes import PATIENCE, key_count, settle, single, start
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
+from tests.support.network.ports import free_ports
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 KEYS = 1_000_000

@@ -24,8 +24,8 @@ from tests.long.benchmarks.contenders import Contender, Gossipnode, serf_cluster
 from tests.long.benchmarks.load import percentile
 from tests.long.benchmarks.nodes import PATIENCE, REST, cpu
 from tests.long.benchmarks.three_nodes import Cost
-from tests.support.cluster import Cluster, with_key
-from tests.support.node_process import resident
+from tests.support.nodes.cluster import Cluster, with_key
+from tests.support.nodes.node_process import resident
 
 WRITES = 20
 PAUSE = 0.5

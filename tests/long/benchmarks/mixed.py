@@ -15,7 +15,7 @@ from tests.compatibility.interop.double.settings import Settings
 from tests.long.benchmarks.case import Case, Figure, Unit, Values
 from tests.long.benchmarks.http import Connection, write_once
 from tests.long.benchmarks.nodes import PATIENCE, TICK, cluster, key_count
-from tests.support.cluster import Cluster
+from tests.support.nodes.cluster import Cluster
 
 WRITES = 50
 PAUSE = 0.02

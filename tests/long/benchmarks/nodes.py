@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from gossip.core.context import LATE_FOR
-from tests.support.cluster import Cluster
-from tests.support.node_process import Launch, NodeProcess, started
-from tests.support.ports import free_port
-from tests.support.redis_server import valkey
+from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import Launch, NodeProcess, started
+from tests.support.servers.redis_server import valkey
 from tests.support.waiting import eventually
 
 TICK = 0.002

@@ -6,9 +6,9 @@ import msgspec
 
 from tests.long.benchmarks.case import Values
 from tests.long.benchmarks.machine import identify
-from tests.support.git_revision import revision
-from tests.support.node_process import NodeProcess
-from tests.support.result_files import keep, read
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.proofs.git_revision import revision
+from tests.support.proofs.result_files import keep, read
 
 
 class Run(msgspec.Struct, frozen=True):

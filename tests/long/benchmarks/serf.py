@@ -12,8 +12,8 @@ from typing import Any, Self
 import msgpack
 
 from tests.long.benchmarks.nodes import PATIENCE
-from tests.support.node_process import ROOT
-from tests.support.ports import free_ports
+from tests.support.network.ports import free_ports
+from tests.support.nodes.node_process import ROOT
 
 UNPACKED = ROOT / ".programs" / "serf" / "usr" / "bin"
 """The directory of the program if Debian's package was unpacked in the checkout, not installed."""

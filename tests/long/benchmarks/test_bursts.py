@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from tests.long.benchmarks.bursts import Heard, flood
-from tests.support.cluster import Cluster
+from tests.support.nodes.cluster import Cluster
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

@@ -10,8 +10,8 @@ import pytest
 from tests.long.benchmarks import chart, many, report, serf
 from tests.long.benchmarks.__main__ import CASES, main, write
 from tests.long.benchmarks.case import Figure, Unit, Values, with_range
-from tests.support.git_revision import ROOT
-from tests.support.manual_links import is_current, links
+from tests.support.docs.manual_links import is_current, links
+from tests.support.proofs.git_revision import ROOT
 
 RESULTS = {name: dict.fromkeys(case.figures, 1.0) for name, case in CASES.items()}
 

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from tests.support.git_revision import ROOT
+from tests.support.proofs.git_revision import ROOT
 
 # The benchmarks read the revision from Git.
 pytestmark = pytest.mark.full

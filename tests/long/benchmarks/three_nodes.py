@@ -20,8 +20,8 @@ from tests.long.benchmarks.http import Connection, get, post
 from tests.long.benchmarks.load import CONNECTIONS, SECONDS, requests, write
 from tests.long.benchmarks.nodes import PATIENCE, cluster, cpu, key_count, settle, start
 from tests.long.benchmarks.streams import following
-from tests.support.cluster import Cluster
-from tests.support.node_process import ROOT, NodeProcess, clean_environment
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import ROOT, NodeProcess, clean_environment
 from tests.support.waiting import eventually
 
 KEYS = 200_000

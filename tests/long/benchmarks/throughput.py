@@ -15,10 +15,10 @@ from tests.long.benchmarks.load import CONNECTIONS, SECONDS, requests, write
 from tests.long.benchmarks.nodes import PATIENCE, Process, cpu, settle, single, split
 from tests.long.benchmarks.streams import following
 from tests.long.benchmarks.three_nodes import CHANGES, WATCHERS, watchers
-from tests.support.cluster import Cluster
-from tests.support.node_process import Launch, NodeProcess, resident
-from tests.support.ports import free_port
-from tests.support.temporary_projects import Checkout
+from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import Launch, NodeProcess, resident
+from tests.support.sites.temporary_projects import Checkout
 
 ROUNDS = 5
 IDLE_SECONDS = 20

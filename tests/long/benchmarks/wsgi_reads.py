@@ -11,9 +11,9 @@ from pathlib import Path
 
 from tests.gossip.cache.site.process import Site
 from tests.long.benchmarks.case import Case, Figure, Unit, Values
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
-from tests.support.redis_server import valkey
+from tests.support.network.ports import free_ports
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.servers.redis_server import valkey
 from tests.support.waiting import eventually
 
 ROUNDS = 9

@@ -9,9 +9,14 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tests.long.crash.trial import KILLS, Trial
-from tests.support import proof
+from tests.support.proofs import proof
 
-PROVED = ("gossip", "gossipnode", "tests/long/crash", "tests/support/acknowledged_writes.py")
+PROVED = (
+    "gossip",
+    "gossipnode",
+    "tests/long/crash",
+    "tests/support/clients/acknowledged_writes.py",
+)
 SURVIVED = "survived"
 
 

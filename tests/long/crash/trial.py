@@ -7,9 +7,9 @@ from contextlib import closing, suppress
 from pathlib import Path
 from random import Random
 
-from tests.support.acknowledged_writes import Ledger
-from tests.support.node_process import SERVERS, NodeProcess
-from tests.support.ports import free_port
+from tests.support.clients.acknowledged_writes import Ledger
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import SERVERS, NodeProcess
 
 KILLS = 3
 """The number of kills in one trial."""

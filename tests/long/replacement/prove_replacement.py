@@ -9,7 +9,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tests.long.replacement.trial import Replacement
-from tests.support import proof
+from tests.support.proofs import proof
 
 PROVED = ("gossip", "gossipnode", "tests/long/replacement")
 WHOLE = "whole"

@@ -9,10 +9,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Self
 
-from tests.support.background_writes import Traffic
-from tests.support.node_process import NodeProcess
-from tests.support.ports import free_ports
-from tests.support.prefilled_database import fill
+from tests.support.clients.background_writes import Traffic
+from tests.support.network.ports import free_ports
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.prefilled_database import fill
 from tests.support.waiting import eventually
 
 PATIENCE = 300.0

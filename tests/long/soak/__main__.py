@@ -21,7 +21,7 @@ import msgspec
 
 from tests.long.benchmarks.machine import describe
 from tests.long.soak.soak import Soak, interruptible
-from tests.support.git_revision import revision
+from tests.support.proofs.git_revision import revision
 
 SOAKED = "gossip", "gossipnode", "tests/long/soak"
 

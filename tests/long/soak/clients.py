@@ -14,7 +14,7 @@ import msgspec
 from gossip.sim.history import HealthChecked, Read, WriteCompleted, WriteInvoked
 from tests.long.soak.nodes import SoakNode
 from tests.long.soak.recorder import Recorder
-from tests.support.node_client import Answer, Client
+from tests.support.clients.node_client import Answer, Client
 
 KEYS = tuple(f"soak/{number}" for number in range(300))
 """The keys that clients write.

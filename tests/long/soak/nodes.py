@@ -11,8 +11,8 @@ from pathlib import Path
 from random import Random
 from typing import BinaryIO
 
-from tests.support.faketime import LIBRARY, Clock
-from tests.support.node_process import Launch, NodeProcess
+from tests.support.nodes.faketime import LIBRARY, Clock
+from tests.support.nodes.node_process import Launch, NodeProcess
 
 FULL = 16_384
 """The file size limit, in bytes, that simulates a full disk.

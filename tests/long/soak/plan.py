@@ -8,7 +8,7 @@ from enum import Enum
 from random import Random
 from typing import NamedTuple
 
-from tests.support.network_fault_proxy import Trouble
+from tests.support.network.network_fault_proxy import Trouble
 
 SPARED = (0, 1)
 """Indexes of the nodes that are never restarted, so that a memory leak has time to show."""

@@ -28,10 +28,10 @@ from tests.long.soak.plan import SPARED, UNSTEADY, disorders, mishaps
 from tests.long.soak.recorder import Recorder
 from tests.long.soak.torment import Torment
 from tests.long.soak.watch import Watch, leaks, slope
-from tests.support.cluster import Cluster
-from tests.support.network_fault_proxy import Network
-from tests.support.node_process import Launch
-from tests.support.ports import free_ports
+from tests.support.network.network_fault_proxy import Network
+from tests.support.network.ports import free_ports
+from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.node_process import Launch
 from tests.support.waiting import eventually
 
 NODES = 8

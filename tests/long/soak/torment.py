@@ -13,7 +13,7 @@ from gossip.sim.history import FaultKind, InjectedFault, Logged, ProcessStarted
 from tests.long.soak.nodes import SoakNode
 from tests.long.soak.plan import STEPS, Disorder, Mishap, Wrong
 from tests.long.soak.recorder import Recorder
-from tests.support.network_fault_proxy import Disturbance, Link, Network
+from tests.support.network.network_fault_proxy import Disturbance, Link, Network
 from tests.support.waiting import eventually
 
 STOPS_WITHIN = 10.0

@@ -8,7 +8,7 @@ from statistics import linear_regression
 from typing import NamedTuple
 
 from tests.long.soak.nodes import Condition, SoakNode
-from tests.support.node_client import Client
+from tests.support.clients.node_client import Client
 
 ASK_EVERY = 0.1
 """Seconds between two requests to one node."""

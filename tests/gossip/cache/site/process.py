@@ -2,7 +2,7 @@
 
 import sys
 
-from tests.support.node_process import NodeProcess
+from tests.support.nodes.node_process import NodeProcess
 
 
 class Site(NodeProcess):

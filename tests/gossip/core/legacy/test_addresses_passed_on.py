@@ -3,8 +3,8 @@
 import pytest
 
 from gossip.core.effects import Effect, Send
-from tests.support.core_harness import Subject
-from tests.support.frames import heartbeat, names
+from tests.support.core.core_harness import Subject
+from tests.support.core.frames import heartbeat, names
 
 FATAL = "127.0.0.1.1"
 URL = f"ws://{FATAL}:3001/ws"

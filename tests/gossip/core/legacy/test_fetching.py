@@ -10,9 +10,18 @@ from gossip.core.legacy.state_sync import LARGE, TURN
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
-from tests.support.core_harness import ME, Subject, bootstrapped, notices, pushed
-from tests.support.frames import WALL, legacy_join
-from tests.support.legacy_state import STATE, alive, answer, counting, fetches, keys, known, state
+from tests.support.core.core_harness import ME, Subject, bootstrapped, notices, pushed
+from tests.support.core.frames import WALL, legacy_join
+from tests.support.core.legacy_state import (
+    STATE,
+    alive,
+    answer,
+    counting,
+    fetches,
+    keys,
+    known,
+    state,
+)
 
 NEIGHBOUR = "0xother"
 """The ID of a native peer. It sorts after the ID of the node under test."""

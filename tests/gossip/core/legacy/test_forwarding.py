@@ -9,9 +9,9 @@ from gossip.core.effects import CloseLink, Effect, Send
 from gossip.core.events import LinkBlocked, LinkId, LinkWritable
 from gossip.core.limits import Limits
 from gossip.core.wire.fields import to_json
-from tests.support.core_harness import ME, Subject, pushed, sent
-from tests.support.frames import Frame, entry, heartbeat, message, names, row, sync
-from tests.support.member_table import deliver_rows, later, quiet, suspicion, table
+from tests.support.core.core_harness import ME, Subject, pushed, sent
+from tests.support.core.frames import Frame, entry, heartbeat, message, names, row, sync
+from tests.support.core.member_table import deliver_rows, later, quiet, suspicion, table
 
 P, Q, FIRST_NATIVE = 1, 2, 3
 """The IDs of the connections to the legacy nodes "p" and "q", and to the first native peer."""

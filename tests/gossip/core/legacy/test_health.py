@@ -8,9 +8,9 @@ from gossip.core.effects import Effect, NoticeKind
 from gossip.core.events import Fetched, FrameReceived, LinkClosed, LinkId, Resumed, TimerFired
 from gossip.core.limits import Limits
 from gossip.core.wire.fields import to_json
-from tests.support.core_harness import Subject, closed, dials, notices, pushed
-from tests.support.frames import endpoint, heartbeat, legacy_join
-from tests.support.legacy_state import STATE, counting, fetches, keys, known, state
+from tests.support.core.core_harness import Subject, closed, dials, notices, pushed
+from tests.support.core.frames import endpoint, heartbeat, legacy_join
+from tests.support.core.legacy_state import STATE, counting, fetches, keys, known, state
 
 NOT_FOUND = Fetched(STATE, None, "status 404")
 

@@ -7,9 +7,9 @@ import pytest
 from gossip.core.events import Started
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW
-from tests.support.core_harness import BOOTSTRAP, Subject, pushed
-from tests.support.frames import WALL, join, legacy_join, root, sync
-from tests.support.legacy_state import alive, answer, keys, state
+from tests.support.core.core_harness import BOOTSTRAP, Subject, pushed
+from tests.support.core.frames import WALL, join, legacy_join, root, sync
+from tests.support.core.legacy_state import alive, answer, keys, state
 
 BOUND = 10_000
 LARGE = Entry("large", 1, b'"%b"' % (b"x" * BOUND))

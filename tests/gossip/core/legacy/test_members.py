@@ -6,9 +6,9 @@ from gossip.core.context import CloseCode
 from gossip.core.effects import Effect, NoticeKind, SetTimer, StorePeer
 from gossip.core.events import DialFailed, ForgetRequested, Started
 from gossip.core.replica.entries import Entry
-from tests.support.core_harness import Subject, closed, dials, kinds, notices, sent
-from tests.support.frames import WALL, endpoint, heartbeat, join, message, names, row
-from tests.support.member_table import (
+from tests.support.core.core_harness import Subject, closed, dials, kinds, notices, sent
+from tests.support.core.frames import WALL, endpoint, heartbeat, join, message, names, row
+from tests.support.core.member_table import (
     FORGOTTEN,
     SENDER_LINK,
     death,

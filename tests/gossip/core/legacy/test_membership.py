@@ -5,9 +5,9 @@ import pytest
 from gossip.core.context import CloseCode
 from gossip.core.events import DialFailed, Fetched
 from gossip.core.wire.fields import to_json
-from tests.support.core_harness import Subject, closed, dials, kinds, pushed, sent
-from tests.support.frames import MOVED, WALL, endpoint, exchange, join, row
-from tests.support.member_table import (
+from tests.support.core.core_harness import Subject, closed, dials, kinds, pushed, sent
+from tests.support.core.frames import MOVED, WALL, endpoint, exchange, join, row
+from tests.support.core.member_table import (
     GONE,
     SENDER_LINK,
     deliver_rows,

@@ -5,12 +5,12 @@ from typing import Any
 import pytest
 
 from gossip.core.replica.entries import Entry
-from tests.support.core_harness import (
+from tests.support.core.core_harness import (
     ME,
     Subject,
     sent,
 )
-from tests.support.frames import Frame, exchange, heartbeat, legacy_join, names, sync
+from tests.support.core.frames import Frame, exchange, heartbeat, legacy_join, names, sync
 
 
 def mesh(**changes: Any) -> Subject:

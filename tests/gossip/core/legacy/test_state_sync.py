@@ -8,9 +8,9 @@ from gossip.core.effects import Fetch
 from gossip.core.events import LinkBlocked, LinkId, LinkWritable
 from gossip.core.legacy.state_sync import TURN
 from gossip.core.limits import Limits
-from tests.support.core_harness import BOOTSTRAP, ME, Subject, bootstrapped, pushed, sent
-from tests.support.frames import join, legacy_join, message
-from tests.support.legacy_state import STATE, alive, answer, fetches, keys, state
+from tests.support.core.core_harness import BOOTSTRAP, ME, Subject, bootstrapped, pushed, sent
+from tests.support.core.frames import join, legacy_join, message
+from tests.support.core.legacy_state import STATE, alive, answer, fetches, keys, state
 
 NAMES = "http://boot.example:3001/gossip/peers?tag=legacy-node"
 

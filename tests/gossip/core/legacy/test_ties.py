@@ -9,8 +9,8 @@ import pytest
 
 from gossip.core.effects import Effect
 from gossip.core.replica.entries import Entry
-from tests.support.core_harness import Subject, pushed, sent, stored
-from tests.support.frames import WALL, pushed_in, sync
+from tests.support.core.core_harness import Subject, pushed, sent, stored
+from tests.support.core.frames import WALL, pushed_in, sync
 
 ONE, OTHER = Entry("k", 7, b'"one"'), Entry("k", 7, b'"other"')
 WINNER, LOSER = sorted((ONE, OTHER), key=lambda entry: entry.rank, reverse=True)

@@ -10,7 +10,7 @@ from gossip.core.members.admission_rules import Admission, Rules
 from gossip.core.members.dial_failures import SAME_KEY
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
-from tests.support.core_handshake import (
+from tests.support.core.core_handshake import (
     ACCEPTOR,
     DIALER,
     KEY,
@@ -22,8 +22,8 @@ from tests.support.core_handshake import (
     node,
     rules,
 )
-from tests.support.core_harness import closed, dials, kinds, notices, sent, strict_json
-from tests.support.frames import endpoint, entry, exchange, join, legacy_join, sync
+from tests.support.core.core_harness import closed, dials, kinds, notices, sent, strict_json
+from tests.support.core.frames import endpoint, entry, exchange, join, legacy_join, sync
 
 OFF, ACCEPT, REQUIRE = Admission.OFF, Admission.ACCEPT, Admission.REQUIRE
 NOBODY = Rules()

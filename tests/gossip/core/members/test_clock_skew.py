@@ -6,9 +6,9 @@ from gossip.core.effects import Notice, NoticeKind
 from gossip.core.events import DialFailed
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
-from tests.support.core_harness import Subject, commits, dials, replies
-from tests.support.frames import WALL, exchange, heartbeat, join
-from tests.support.member_table import pushed_rows, quiet
+from tests.support.core.core_harness import Subject, commits, dials, replies
+from tests.support.core.frames import WALL, exchange, heartbeat, join
+from tests.support.core.member_table import pushed_rows, quiet
 
 YEAR = 365 * 86_400_000
 

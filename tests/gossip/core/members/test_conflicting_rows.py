@@ -8,10 +8,10 @@ import pytest
 from gossip.core.members.record import NodeKey
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
-from tests.support.core_harness import Subject
-from tests.support.core_pair import Pair
-from tests.support.frames import MOVED, WALL, exchange, key_of, record, row, wire
-from tests.support.member_table import (
+from tests.support.core.core_harness import Subject
+from tests.support.core.core_pair import Pair
+from tests.support.core.frames import MOVED, WALL, exchange, key_of, record, row, wire
+from tests.support.core.member_table import (
     DEAD,
     FORGOTTEN,
     GONE,

@@ -6,10 +6,10 @@ from msgspec.structs import replace
 from gossip.core.events import LinkBlocked, LinkId, LinkWritable
 from gossip.core.members.failure_detector import PERIOD_TIMER
 from gossip.core.members.record import EAGER, MESH, NATIVE
-from tests.support.core_harness import Subject, kinds, pushed, sent
-from tests.support.failure_detection import probing, spoken
-from tests.support.frames import endpoint, entry, exchange, record, row, sync
-from tests.support.member_table import deliver_rows, pushed_rows
+from tests.support.core.core_harness import Subject, kinds, pushed, sent
+from tests.support.core.failure_detection import probing, spoken
+from tests.support.core.frames import endpoint, entry, exchange, record, row, sync
+from tests.support.core.member_table import deliver_rows, pushed_rows
 
 PEERS = {f"p{link:02}": link for link in range(1, 34)}
 SENDER = "p17"

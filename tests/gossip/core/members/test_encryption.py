@@ -17,8 +17,8 @@ from gossip.core.wire.ciphers import TAG_SIZE, KeyPair
 from gossip.core.wire.decoding import decode
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Challenge, Greeting
-from tests.support import frames
-from tests.support.core_handshake import (
+from tests.support.core import frames
+from tests.support.core.core_handshake import (
     ACCEPTOR,
     DIALER,
     KEY,
@@ -30,8 +30,8 @@ from tests.support.core_handshake import (
     node,
     rules,
 )
-from tests.support.core_harness import Subject, closed, sent, strict_json
-from tests.support.frames import exchange, join, legacy_join
+from tests.support.core.core_harness import Subject, closed, sent, strict_json
+from tests.support.core.frames import exchange, join, legacy_join
 
 ACCEPT, REQUIRE = Admission.ACCEPT, Admission.REQUIRE
 REFUSED = {LINK: CloseCode.NOT_ADMITTED}

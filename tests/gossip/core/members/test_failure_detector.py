@@ -7,8 +7,8 @@ from gossip.core.effects import NoticeKind
 from gossip.core.events import LinkBlocked, LinkId, LinksWanted
 from gossip.core.members.failure_detector import PERIOD_TIMER
 from gossip.core.members.record import MESH, NATIVE
-from tests.support.core_harness import Subject, dials, kinds, notices, sent
-from tests.support.failure_detection import (
+from tests.support.core.core_harness import Subject, dials, kinds, notices, sent
+from tests.support.core.failure_detection import (
     OTHERS,
     SUSPECTED,
     doubt,
@@ -19,8 +19,8 @@ from tests.support.failure_detection import (
     spoken,
     until,
 )
-from tests.support.frames import endpoint, exchange, heartbeat, join, legacy_join
-from tests.support.member_table import deliver_rows, suspicion
+from tests.support.core.frames import endpoint, exchange, heartbeat, join, legacy_join
+from tests.support.core.member_table import deliver_rows, suspicion
 
 
 def stall(subject: Subject, times: int, seconds: float = 5.0) -> None:

@@ -9,7 +9,7 @@ from gossip.core.events import Started
 from gossip.core.members.admission_rules import Admission
 from gossip.core.replica.digests import PARTS
 from gossip.core.replica.sync_status import NEW
-from tests.support.core_handshake import (
+from tests.support.core.core_handshake import (
     ACCEPTOR,
     DIALER,
     LINK,
@@ -18,8 +18,8 @@ from tests.support.core_handshake import (
     node,
     rules,
 )
-from tests.support.core_harness import closed
-from tests.support.frames import (
+from tests.support.core.core_harness import closed
+from tests.support.core.frames import (
     MOVED,
     WALL,
     endpoint,

@@ -4,7 +4,7 @@ import pytest
 
 from gossip.core.effects import NoticeKind
 from gossip.core.events import FrameReceived, LinkId
-from tests.support.core_harness import (
+from tests.support.core.core_harness import (
     BOOTSTRAP,
     ME,
     Subject,
@@ -16,10 +16,10 @@ from tests.support.core_harness import (
     pushed,
     sent,
 )
-from tests.support.core_pair import Pair
-from tests.support.failure_detection import probing, until
-from tests.support.frames import WALL, endpoint, exchange, join, root
-from tests.support.member_table import SENDER_LINK, later, listening, pushed_rows, quiet, table
+from tests.support.core.core_pair import Pair
+from tests.support.core.failure_detection import probing, until
+from tests.support.core.frames import WALL, endpoint, exchange, join, root
+from tests.support.core.member_table import SENDER_LINK, later, listening, pushed_rows, quiet, table
 
 ABOVE, BELOW = "z", "0"
 """An id that sorts after ours, and one that sorts before it."""

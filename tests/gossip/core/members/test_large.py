@@ -15,9 +15,9 @@ from gossip.core.members.member_list import OLDER_MESH_DEGREE
 from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
 from gossip.core.members.sizes import CROWDED_DEGREE
 from gossip.core.replica.sync_status import NEW
-from tests.support.core_harness import BOOTSTRAP, Subject, closed, dials, pushed, pushes, sent
-from tests.support.frames import WALL, endpoint, join, record, row
-from tests.support.member_table import (
+from tests.support.core.core_harness import BOOTSTRAP, Subject, closed, dials, pushed, pushes, sent
+from tests.support.core.frames import WALL, endpoint, join, record, row
+from tests.support.core.member_table import (
     CURRENT,
     GONE,
     death,

@@ -5,9 +5,9 @@ import pytest
 from gossip.core.effects import NoticeKind
 from gossip.core.events import ForgetRequested
 from gossip.core.limits import Limits
-from tests.support.core_harness import dials, forgotten, notices
-from tests.support.frames import WALL, record, row
-from tests.support.member_table import (
+from tests.support.core.core_harness import dials, forgotten, notices
+from tests.support.core.frames import WALL, record, row
+from tests.support.core.member_table import (
     DAY,
     GONE,
     SENDER_LINK,

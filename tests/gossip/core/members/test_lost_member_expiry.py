@@ -16,10 +16,10 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.members.timeouts import LEAST_SEARCH
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
-from tests.support.core_handshake import rules
-from tests.support.core_harness import BOOTSTRAP, Subject, dials, forgotten
-from tests.support.frames import WALL, endpoint, heartbeat, record, row
-from tests.support.member_table import DAY, MINUTE, death, quiet, suspicion
+from tests.support.core.core_handshake import rules
+from tests.support.core.core_harness import BOOTSTRAP, Subject, dials, forgotten
+from tests.support.core.frames import WALL, endpoint, heartbeat, record, row
+from tests.support.core.member_table import DAY, MINUTE, death, quiet, suspicion
 
 HOUR = 60 * MINUTE
 YEAR = 365 * DAY

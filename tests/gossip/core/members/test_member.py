@@ -10,9 +10,9 @@ from gossip.core.limits import Limits
 from gossip.core.members.member import read_row, record_of
 from gossip.core.members.record import SIGNATURE, unseal
 from gossip.core.replica.entries import Entry
-from tests.support.core_harness import Subject, dials, forgotten, notices
-from tests.support.frames import WALL, endpoint, exchange, heartbeat, record, row, wire
-from tests.support.member_table import (
+from tests.support.core.core_harness import Subject, dials, forgotten, notices
+from tests.support.core.frames import WALL, endpoint, exchange, heartbeat, record, row, wire
+from tests.support.core.member_table import (
     DAY,
     DEAD,
     GONE,

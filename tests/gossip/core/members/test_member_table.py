@@ -2,10 +2,10 @@
 
 from gossip.core.effects import NoticeKind, StorePeer
 from gossip.core.events import DialFailed
-from tests.support.core_harness import dials, notices, remembered
-from tests.support.failure_detection import spoken
-from tests.support.frames import MOVED, WALL, endpoint, join, record, row
-from tests.support.member_table import (
+from tests.support.core.core_harness import dials, notices, remembered
+from tests.support.core.failure_detection import spoken
+from tests.support.core.frames import MOVED, WALL, endpoint, join, record, row
+from tests.support.core.member_table import (
     DAY,
     FORGOTTEN,
     GONE,

@@ -9,10 +9,10 @@ from gossip.core.context import CloseCode
 from gossip.core.effects import Effect, NoticeKind
 from gossip.core.events import DialFailed
 from gossip.core.replica.entries import Entry
-from tests.support.core_harness import Subject, dials, kinds, notices, sent
-from tests.support.failure_detection import OTHERS, helped, helpers, idle, probing, spoken
-from tests.support.frames import WALL, endpoint, exchange, heartbeat, record, row
-from tests.support.member_table import (
+from tests.support.core.core_harness import Subject, dials, kinds, notices, sent
+from tests.support.core.failure_detection import OTHERS, helped, helpers, idle, probing, spoken
+from tests.support.core.frames import WALL, endpoint, exchange, heartbeat, record, row
+from tests.support.core.member_table import (
     MINUTE,
     SENDER_LINK,
     death,

@@ -11,8 +11,8 @@ from gossip.core.events import DialFailed, Started
 from gossip.core.members.member_list import OLDER_MESH_DEGREE
 from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
 from gossip.core.replica.sync_status import NEW
-from tests.support import frames
-from tests.support.core_harness import (
+from tests.support.core import frames
+from tests.support.core.core_harness import (
     BOOTSTRAP,
     Subject,
     bootstrapped,
@@ -22,8 +22,8 @@ from tests.support.core_harness import (
     notices,
     remembered,
 )
-from tests.support.frames import MOVED, WALL, endpoint, join, record, row
-from tests.support.member_table import (
+from tests.support.core.frames import MOVED, WALL, endpoint, join, record, row
+from tests.support.core.member_table import (
     GONE,
     SENDER_LINK,
     death,

@@ -12,10 +12,10 @@ from gossip.core.members.admission_rules import Admission
 from gossip.core.members.record import NodeKey, PeerRecord, bound_id
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
-from tests.support import core_handshake
-from tests.support.core_harness import Subject, closed, notices, sent
-from tests.support.frames import MOVED, WALL, join, key_of, record, row, rows, wire
-from tests.support.member_table import (
+from tests.support.core import core_handshake
+from tests.support.core.core_harness import Subject, closed, notices, sent
+from tests.support.core.frames import MOVED, WALL, join, key_of, record, row, rows, wire
+from tests.support.core.member_table import (
     DAY,
     GONE,
     MINUTE,

@@ -9,9 +9,9 @@ from gossip.core.effects import Effect, NoticeKind
 from gossip.core.events import Started, StopRequested
 from gossip.core.members.record import SIGNATURE, NodeKey
 from gossip.core.replica.entries import Entry
-from tests.support.core_harness import ME, Subject, closed, notices
-from tests.support.frames import MOVED, WALL, exchange, join, record, row
-from tests.support.member_table import (
+from tests.support.core.core_harness import ME, Subject, closed, notices
+from tests.support.core.frames import MOVED, WALL, exchange, join, record, row
+from tests.support.core.member_table import (
     DEAD,
     FORGOTTEN,
     SENDER_LINK,

@@ -7,10 +7,10 @@ from gossip.core.effects import Effect
 from gossip.core.events import LinkBlocked, LinkId
 from gossip.core.members.record import MESH, NATIVE
 from gossip.core.wire.fields import to_json
-from tests.support.core_harness import Subject, closed, dials, kinds, sent
-from tests.support.failure_detection import spoken
-from tests.support.frames import entry, exchange, root, sync
-from tests.support.member_table import deliver_rows, suspicion
+from tests.support.core.core_harness import Subject, closed, dials, kinds, sent
+from tests.support.core.failure_detection import spoken
+from tests.support.core.frames import entry, exchange, root, sync
+from tests.support.core.member_table import deliver_rows, suspicion
 
 
 def linked(*peers: str) -> Subject:

@@ -7,10 +7,10 @@ from gossip.core.context import LATE_FOR, MOST_PATIENCE, CloseCode
 from gossip.core.effects import Effect
 from gossip.core.events import DialFailed, LinkBlocked, LinkId
 from gossip.core.members.record import MESH, NATIVE
-from tests.support.core_harness import Subject, closed, dials, hops, sent
-from tests.support.failure_detection import OTHERS, helped, probing, spoken
-from tests.support.frames import endpoint, exchange, row
-from tests.support.member_table import SUSPECTED, deliver_rows, table, verdict
+from tests.support.core.core_harness import Subject, closed, dials, hops, sent
+from tests.support.core.failure_detection import OTHERS, helped, probing, spoken
+from tests.support.core.frames import endpoint, exchange, row
+from tests.support.core.member_table import SUSPECTED, deliver_rows, table, verdict
 
 
 def late_by(subject: Subject, seconds: float) -> list[Effect]:

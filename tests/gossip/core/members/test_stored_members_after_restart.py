@@ -8,9 +8,9 @@ from gossip.core.events import DialFailed, ForgetRequested, Started
 from gossip.core.members.record import PeerRecord
 from gossip.core.wire.encoding import encode_entry
 from gossip.core.wire.messages import MOST_MISSED
-from tests.support.core_harness import Subject, dials, forgotten, kinds, sent
-from tests.support.frames import WALL, exchange, message, record, row
-from tests.support.member_table import DAY, pushed_rows, quiet
+from tests.support.core.core_harness import Subject, dials, forgotten, kinds, sent
+from tests.support.core.frames import WALL, exchange, message, record, row
+from tests.support.core.member_table import DAY, pushed_rows, quiet
 
 
 def restarted(*peers: PeerRecord, **changes: float) -> tuple[Subject, list[Effect]]:

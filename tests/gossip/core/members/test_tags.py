@@ -13,10 +13,10 @@ from gossip.core.members.record import unseal
 from gossip.core.members.tags import MOST_BYTES, checked_name
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
-from tests.support.core_harness import ME, Subject
-from tests.support.core_pair import Pair
-from tests.support.frames import record, row
-from tests.support.member_table import (
+from tests.support.core.core_harness import ME, Subject
+from tests.support.core.core_pair import Pair
+from tests.support.core.frames import record, row
+from tests.support.core.member_table import (
     accuse,
     deliver_rows,
     later,

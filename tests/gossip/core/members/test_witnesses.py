@@ -7,9 +7,9 @@ import pytest
 
 from gossip.core.effects import NoticeKind
 from gossip.core.events import DialFailed
-from tests.support.core_harness import Subject, notices
-from tests.support.frames import endpoint, record, row
-from tests.support.member_table import (
+from tests.support.core.core_harness import Subject, notices
+from tests.support.core.frames import endpoint, record, row
+from tests.support.core.member_table import (
     SUSPECTED,
     deliver_rows,
     later,

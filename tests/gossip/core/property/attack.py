@@ -32,8 +32,8 @@ from gossip.core.wire.addresses import api_url, gossip_url
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
 from tests.gossip.core.property.mutating import KEYS, PEERS, Mutator
-from tests.support.core_harness import BOOTSTRAP, Subject
-from tests.support.frames import join, legacy_join
+from tests.support.core.core_harness import BOOTSTRAP, Subject
+from tests.support.core.frames import join, legacy_join
 
 BOUND = 128
 """The maximum number of items in any of the node's collections, other than the data and the member

@@ -10,7 +10,7 @@ import msgspec
 from gossip.core.effects import Effect, Send
 from gossip.core.members.admission_rules import Admission
 from tests.gossip.core.property.mutating import Mutator
-from tests.support.core_handshake import (
+from tests.support.core.core_handshake import (
     ACCEPTOR,
     DIALER,
     LINK,
@@ -20,8 +20,8 @@ from tests.support.core_handshake import (
     node,
     rules,
 )
-from tests.support.core_harness import Subject, strict_json
-from tests.support.frames import MOVED, WALL, Frame, join, record, root, row, wire
+from tests.support.core.core_harness import Subject, strict_json
+from tests.support.core.frames import MOVED, WALL, Frame, join, record, root, row, wire
 
 FRAMES = 7
 """The number of frames that may be tampered with: four for authentication, and the first three

@@ -13,7 +13,7 @@ from typing import Any
 
 from gossip.core.replica.digests import PARTS
 from gossip.core.replica.entries import MAX_VERSION, Entry
-from tests.support.frames import (
+from tests.support.core.frames import (
     WALL,
     Frame,
     exchange,

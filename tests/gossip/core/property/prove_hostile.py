@@ -11,7 +11,7 @@ import traceback
 
 from tests.gossip.core.property.attack import Attack
 from tests.gossip.core.property.handshakes import attack_first_joins, attack_handshakes
-from tests.support import proof
+from tests.support.proofs import proof
 
 PROVED = (
     *(
@@ -19,8 +19,8 @@ PROVED = (
         "tests/gossip/core/property/attack.py",
         "tests/gossip/core/property/mutating.py",
     ),
-    *("tests/support/core_harness.py", "tests/support/frames.py"),
-    *("tests/gossip/core/property/handshakes.py", "tests/support/core_handshake.py"),
+    *("tests/support/core/core_harness.py", "tests/support/core/frames.py"),
+    *("tests/gossip/core/property/handshakes.py", "tests/support/core/core_handshake.py"),
 )
 STEPS = 50_000
 """The number of steps per seed, which takes about ten seconds. Nine in ten steps send a frame."""

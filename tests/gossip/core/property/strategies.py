@@ -6,8 +6,8 @@ from typing import Any
 from hypothesis import strategies as st
 
 from gossip.core.replica.entries import MAX_VERSION, Entry
-from tests.support.core_harness import ME
-from tests.support.frames import (
+from tests.support.core.core_harness import ME
+from tests.support.core.frames import (
     WALL,
     Frame,
     exchange,

@@ -6,8 +6,8 @@ from gossip.core.wire.fields import pack
 from gossip.core.wire.messages import Cells
 from tests.gossip.core.property.attack import Attack
 from tests.gossip.core.property.handshakes import attack_first_joins, attack_handshakes
-from tests.support.core_harness import kinds
-from tests.support.frames import exchange, root
+from tests.support.core.core_harness import kinds
+from tests.support.core.frames import exchange, root
 
 
 def test_node_survives_thousands_of_mutated_frames() -> None:

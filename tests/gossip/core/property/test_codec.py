@@ -34,7 +34,7 @@ from gossip.core.wire.messages import (
     SketchRequest,
 )
 from tests.gossip.core.property.strategies import received, texts, value_texts
-from tests.support.core_harness import config
+from tests.support.core.core_harness import config
 
 LIMITS = Limits(depth=64)
 KEY = NodeKey(b"k" * 32)

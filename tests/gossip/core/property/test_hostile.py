@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from gossip.core.events import LinkBlocked, LinkId, LinkWritable
 from gossip.core.limits import Limits
 from tests.gossip.core.property.strategies import received
-from tests.support.core_harness import Subject
-from tests.support.frames import join
+from tests.support.core.core_harness import Subject
+from tests.support.core.frames import join
 
 _LINKS = (1, 2, 3, 4, 5)
 """The link IDs. Links 1 and 5 have native peers, and 2 has a legacy peer. The node opened link 3.

@@ -7,7 +7,7 @@ from gossip.core.replica.digests import MODULUS, Root
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
 from tests.gossip.core.property.strategies import entries
-from tests.support.frames import state_of
+from tests.support.core.frames import state_of
 
 
 def contents(state: StateMap) -> tuple[list[Entry], Root, int]:

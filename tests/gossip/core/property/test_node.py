@@ -22,8 +22,8 @@ from gossip.core.events import CommitFailed, Committed, LinkBlocked, LinkId, Lin
 from gossip.core.replica.digests import MODULUS, Root
 from gossip.core.replica.entries import MAX_VERSION, MOST_AHEAD, Entry
 from tests.gossip.core.property.strategies import received, small_values
-from tests.support.core_harness import Subject, closed, commits, replies, stored
-from tests.support.frames import WALL, Frame, heartbeat, join, legacy_join, message, sync
+from tests.support.core.core_harness import Subject, closed, commits, replies, stored
+from tests.support.core.frames import WALL, Frame, heartbeat, join, legacy_join, message, sync
 
 SKEW = 300.0
 PEERS = {"a": join, "b": join, "p": legacy_join}

@@ -26,8 +26,19 @@ from gossip.core.limits import Limits
 from gossip.core.replica import state
 from gossip.core.replica.digests import PARTS
 from gossip.core.replica.entries import Entry
-from tests.support.core_harness import Subject
-from tests.support.frames import WALL, Frame, exchange, packed, parts, record, root, row, rows, wire
+from tests.support.core.core_harness import Subject
+from tests.support.core.frames import (
+    WALL,
+    Frame,
+    exchange,
+    packed,
+    parts,
+    record,
+    root,
+    row,
+    rows,
+    wire,
+)
 
 LINK = LinkId(1)
 STEPS = 1_500

@@ -3,7 +3,7 @@
 from gossip.core.effects import Effect, NotifyWatchers
 from gossip.core.events import KeyWrite
 from gossip.core.replica.entries import Entry
-from tests.support.core_harness import Subject
+from tests.support.core.core_harness import Subject
 
 
 def written(subject: Subject, *writes: KeyWrite | Entry) -> list[Effect]:

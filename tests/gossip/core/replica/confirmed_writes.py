@@ -7,8 +7,8 @@ from gossip.core.effects import Commit, Effect, Reply
 from gossip.core.events import Copies, KeyWrite, RequestId
 from gossip.core.members.record import CONFIRMS, NATIVE
 from gossip.core.replica.entries import Entry
-from tests.support.core_harness import Subject, replies, sent
-from tests.support.frames import Frame, exchange
+from tests.support.core.core_harness import Subject, replies, sent
+from tests.support.core.frames import Frame, exchange
 
 CURRENT = (NATIVE, CONFIRMS)
 ONE = KeyWrite("k", b"1")

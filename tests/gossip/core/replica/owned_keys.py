@@ -2,7 +2,7 @@
 
 from gossip.core.members.record import bound_id
 from gossip.core.replica.entries import Entry
-from tests.support.core_handshake import DIALER, Meeting, key_of
+from tests.support.core.core_handshake import DIALER, Meeting, key_of
 
 KEY = f"@{bound_id(bytes.fromhex(key_of(DIALER).public))}/status"
 """A key that is owned by `Meeting.dialer`, the node that opens the connection."""

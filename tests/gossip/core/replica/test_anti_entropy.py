@@ -16,9 +16,9 @@ from gossip.core.replica.digests import CELLS, PARTS, element_of
 from gossip.core.replica.entries import MOST_AHEAD, Entry
 from gossip.core.wire.fields import RANGE, to_json, unpack
 from gossip.core.wire.messages import MOST_NAMED
-from tests.support.core_harness import Subject, kinds, pushed, sent, stored
-from tests.support.core_pair import LINK, Pair
-from tests.support.frames import (
+from tests.support.core.core_harness import Subject, kinds, pushed, sent, stored
+from tests.support.core.core_pair import LINK, Pair
+from tests.support.core.frames import (
     WALL,
     Frame,
     exchange,
@@ -31,7 +31,7 @@ from tests.support.frames import (
     state_of,
     sync,
 )
-from tests.support.member_table import deliver_rows
+from tests.support.core.member_table import deliver_rows
 
 COMMON = [Entry(f"key {number:05}", 1, b"1") for number in range(3_000)]
 ENTRIES = tuple(sorted(COMMON[:5], key=element_of))

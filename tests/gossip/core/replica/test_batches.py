@@ -9,9 +9,9 @@ from gossip.core.replica.conditions import Absent, AtVersion
 from gossip.core.replica.entries import MOST_AHEAD, Entry
 from tests.gossip.core.replica.batch_writes import shown, written
 from tests.gossip.core.replica.owned_keys import KEY, write
-from tests.support.core_handshake import Meeting, rules
-from tests.support.core_harness import Subject, commits, mesh, pushed, replies, stored
-from tests.support.frames import WALL, entry
+from tests.support.core.core_handshake import Meeting, rules
+from tests.support.core.core_harness import Subject, commits, mesh, pushed, replies, stored
+from tests.support.core.frames import WALL, entry
 
 
 def sets(*keys: str) -> list[KeyWrite]:

@@ -8,7 +8,7 @@ from gossip.core.events import LinkId
 from gossip.core.limits import Limits
 from gossip.core.replica.broadcast import BroadcastQueue, PushBatch
 from gossip.core.wire.encoding import encode_entry
-from tests.support.frames import entry
+from tests.support.core.frames import entry
 
 ONE, TWO, THREE = LinkId(1), LinkId(2), LinkId(3)
 

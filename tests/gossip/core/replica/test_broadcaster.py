@@ -5,9 +5,9 @@ import pytest
 from gossip.core.events import FrameReceived, LinkBlocked, LinkId
 from gossip.core.limits import Limits
 from gossip.core.wire.fields import to_json
-from tests.support.core_harness import Subject, hops, mesh, pushed, stored
-from tests.support.frames import entry, row, sync
-from tests.support.member_table import deliver_rows, pushed_rows
+from tests.support.core.core_harness import Subject, hops, mesh, pushed, stored
+from tests.support.core.frames import entry, row, sync
+from tests.support.core.member_table import deliver_rows, pushed_rows
 
 
 def linked_to(peers: list[str], me: str = "m") -> Subject:

@@ -5,9 +5,9 @@ import pytest
 from gossip.core.limits import Limits
 from gossip.core.replica import anti_entropy
 from gossip.core.replica.entries import MOST_AHEAD, Entry
-from tests.support.core_harness import Subject, kinds, sent, stored
-from tests.support.core_pair import LINK, Pair
-from tests.support.frames import WALL, Frame, exchange, root
+from tests.support.core.core_harness import Subject, kinds, sent, stored
+from tests.support.core.core_pair import LINK, Pair
+from tests.support.core.frames import WALL, Frame, exchange, root
 
 STATE = [Entry(f"key {number:03}", 1, b"1" if number % 7 else None) for number in range(100)]
 KEYS = [entry.key for entry in STATE]

@@ -9,9 +9,9 @@ from gossip.core.replica.bootstrap import SEARCH
 from gossip.core.replica.catch_up import CATCH_UP_TIMEOUT
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.sync_status import NEW
-from tests.support.core_harness import BOOTSTRAP, Subject, commits, dials, replies
-from tests.support.frames import WALL, exchange, join, root
-from tests.support.legacy_state import STATE, alive, answer, counting, fetches, keys, state
+from tests.support.core.core_harness import BOOTSTRAP, Subject, commits, dials, replies
+from tests.support.core.frames import WALL, exchange, join, root
+from tests.support.core.legacy_state import STATE, alive, answer, counting, fetches, keys, state
 
 
 def new() -> Subject:

@@ -28,8 +28,8 @@ from tests.gossip.core.replica.confirmed_writes import (
     said,
     write,
 )
-from tests.support.core_harness import Subject, bootstrapped, commits, pushed, replies, sent
-from tests.support.frames import WALL, Frame, entry, exchange, record, row, rows, sync, wire
+from tests.support.core.core_harness import Subject, bootstrapped, commits, pushed, replies, sent
+from tests.support.core.frames import WALL, Frame, entry, exchange, record, row, rows, sync, wire
 
 
 def outcome(answers: list[Reply]) -> tuple[int, bool]:

@@ -9,8 +9,8 @@ from gossip.core.events import Started
 from gossip.core.limits import Limits
 from gossip.core.replica.conditions import Absent, OneOf, Present
 from gossip.core.replica.entries import MAX_VERSION, Entry
-from tests.support.core_harness import ME, Subject, commits, pushed, replies, stored
-from tests.support.frames import WALL, heartbeat, sync
+from tests.support.core.core_harness import ME, Subject, commits, pushed, replies, stored
+from tests.support.core.frames import WALL, heartbeat, sync
 
 HOUR = 3_600_000
 DAY = 24 * HOUR

@@ -11,9 +11,9 @@ from gossip.core.members.record import CONFIRMS, NATIVE
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.handover import HANDOVER_TIMEOUT
 from gossip.core.replica.sync_status import NEW
-from tests.support.core_harness import BOOTSTRAP, Subject, kinds, notices, sent
-from tests.support.core_pair import LINK, Pair
-from tests.support.frames import WALL, Frame, entry, exchange, record, root, row, rows, sync
+from tests.support.core.core_harness import BOOTSTRAP, Subject, kinds, notices, sent
+from tests.support.core.core_pair import LINK, Pair
+from tests.support.core.frames import WALL, Frame, entry, exchange, record, root, row, rows, sync
 
 CURRENT, OLDER = (NATIVE, CONFIRMS), (NATIVE,)
 SAME = root(1, entry().hash)

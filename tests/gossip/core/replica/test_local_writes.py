@@ -5,8 +5,8 @@ import pytest
 from gossip.core.limits import Limits
 from gossip.core.replica.conditions import Absent, AtVersion, Condition, OneOf, Present
 from gossip.core.replica.entries import MOST_AHEAD, Entry
-from tests.support.core_harness import ME, Subject, commits, mesh, pushed, replies, sent
-from tests.support.frames import WALL, entry, sync
+from tests.support.core.core_harness import ME, Subject, commits, mesh, pushed, replies, sent
+from tests.support.core.frames import WALL, entry, sync
 
 # Versions
 

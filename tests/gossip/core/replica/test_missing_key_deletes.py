@@ -10,9 +10,9 @@ from gossip.core.replica.sync_status import NEW
 from tests.gossip.core.replica.batch_writes import shown, written
 from tests.gossip.core.replica.confirmed_writes import answer, ask, cluster, kept_keys, write
 from tests.gossip.core.replica.owned_keys import KEY
-from tests.support.core_handshake import Meeting, rules
-from tests.support.core_harness import Subject, commits, mesh, pushed, replies
-from tests.support.frames import WALL, entry, sync
+from tests.support.core.core_handshake import Meeting, rules
+from tests.support.core.core_harness import Subject, commits, mesh, pushed, replies
+from tests.support.core.frames import WALL, entry, sync
 
 QUOTA = 10_100
 """Eight tombstones with one-letter keys fit in 40 % of this quota."""

@@ -9,9 +9,9 @@ from gossip.core.members.admission_rules import Admission
 from gossip.core.replica.entries import SIGNATURE, Entry
 from gossip.core.wire.fields import to_json
 from tests.gossip.core.replica.owned_keys import KEY, write
-from tests.support.core_handshake import DIALER, LINK, Meeting, rules
-from tests.support.core_harness import Subject, mesh, stored
-from tests.support.frames import WALL, sync
+from tests.support.core.core_handshake import DIALER, LINK, Meeting, rules
+from tests.support.core.core_harness import Subject, mesh, stored
+from tests.support.core.frames import WALL, sync
 
 
 @pytest.fixture

@@ -5,8 +5,8 @@ import pytest
 from gossip.core.effects import Effect
 from gossip.core.events import LinkId, LinkWritable
 from gossip.core.limits import Limits
-from tests.support.core_harness import Subject, pushed, pushes
-from tests.support.member_table import linked
+from tests.support.core.core_harness import Subject, pushed, pushes
+from tests.support.core.member_table import linked
 
 SMALL, LARGE = 19, 49
 

@@ -12,10 +12,20 @@ from gossip.core.replica.catch_up import CATCH_UP_TIMEOUT, COMPARE_TIMEOUT
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
 from gossip.core.replica.sync_status import NEW, SyncStatus
-from tests.support.core_harness import BOOTSTRAP, Subject, dials, kinds, sent
-from tests.support.frames import WALL, endpoint, exchange, join, packed, page, record, root, sync
-from tests.support.legacy_state import alive, answer, fetches, keys, state
-from tests.support.member_table import deliver_rows, suspicion
+from tests.support.core.core_harness import BOOTSTRAP, Subject, dials, kinds, sent
+from tests.support.core.frames import (
+    WALL,
+    endpoint,
+    exchange,
+    join,
+    packed,
+    page,
+    record,
+    root,
+    sync,
+)
+from tests.support.core.legacy_state import alive, answer, fetches, keys, state
+from tests.support.core.member_table import deliver_rows, suspicion
 
 PARTIAL = SyncStatus(complete=False, together=0, contact=WALL)
 YOUNG = SyncStatus(together=0, contact=WALL)

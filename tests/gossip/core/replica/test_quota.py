@@ -10,7 +10,7 @@ from gossip.core.events import Instant
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.quota import Quota
 from gossip.core.replica.state import StateMap
-from tests.support.core_harness import config
+from tests.support.core.core_harness import config
 
 ENTRY = Entry("key", 1, b"1")
 

@@ -7,7 +7,7 @@ from gossip.core.limits import Limits
 from gossip.core.replica.broadcast import PAGE
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import MOST_AHEAD, Entry
-from tests.support.core_harness import (
+from tests.support.core.core_harness import (
     Subject,
     closed,
     hops,
@@ -18,7 +18,7 @@ from tests.support.core_harness import (
     sent,
     stored,
 )
-from tests.support.frames import (
+from tests.support.core.frames import (
     WALL,
     entry,
     exchange,
@@ -29,7 +29,7 @@ from tests.support.frames import (
     sync,
     wire,
 )
-from tests.support.member_table import GONE, deliver_rows, later
+from tests.support.core.member_table import GONE, deliver_rows, later
 
 # Entries from peers
 

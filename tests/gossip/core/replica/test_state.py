@@ -5,7 +5,7 @@ import pytest
 from gossip.core.replica.digests import MODULUS, Root
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
-from tests.support.frames import entry, state_of
+from tests.support.core.frames import entry, state_of
 
 
 def recomputed(state: StateMap) -> Root:

@@ -17,9 +17,9 @@ from gossip.core.limits import Limits
 from gossip.core.members.admission_rules import Admission
 from gossip.core.replica.entries import MOST_AHEAD, Entry
 from gossip.core.replica.sync_status import NEW, SyncStatus
-from tests.support.core_handshake import KEY, rules
-from tests.support.core_harness import BOOTSTRAP, Subject, commits, pushed, sent, stored
-from tests.support.frames import WALL, exchange, root, sync
+from tests.support.core.core_handshake import KEY, rules
+from tests.support.core.core_harness import BOOTSTRAP, Subject, commits, pushed, sent, stored
+from tests.support.core.frames import WALL, exchange, root, sync
 
 DAY = 86_400_000
 LIMITS = Limits(tombstones=10)

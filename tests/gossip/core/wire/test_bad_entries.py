@@ -4,8 +4,8 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.support.core_harness import Subject, closed
-from tests.support.legacy_state import answer
+from tests.support.core.core_harness import Subject, closed
+from tests.support.core.legacy_state import answer
 
 GOOD = (
     b'"before":{"value":"\xc3\xa9 \\ud83d\\ude00","version":5,"timestamp":5}',

@@ -27,7 +27,7 @@ from gossip.core.wire.messages import (
     SketchRequest,
     Unknown,
 )
-from tests.support.frames import (
+from tests.support.core.frames import (
     WALL,
     Frame,
     exchange,

@@ -23,8 +23,8 @@ from gossip.core.wire.messages import (
     Roots,
     Round,
 )
-from tests.support.core_harness import config, strict_json
-from tests.support.frames import (
+from tests.support.core.core_harness import config, strict_json
+from tests.support.core.frames import (
     WALL,
     row,
 )

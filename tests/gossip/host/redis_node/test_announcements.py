@@ -14,7 +14,7 @@ from gossip.conf import load
 from gossip.host.redis import announcements
 from gossip.host.redis.backends import open_layer
 from gossip.runtime.tasks import cancel
-from tests.support.redis_server import Valkey, replicated
+from tests.support.servers.redis_server import Valkey, replicated
 from tests.support.waiting import DEADLINE, until
 
 

@@ -14,7 +14,7 @@ from gossip.host.redis.client import RedisUnavailable
 from gossip.host.redis.grace import Grace
 from gossip.host.redis.lease import Lease, is_free, worker_address
 from tests.gossipnode.client.virtual import Clock
-from tests.support.redis_server import Valkey
+from tests.support.servers.redis_server import Valkey
 
 EPOCH, LEASE, PLACE = "{p}:epoch", "{p}:lease", "{p}:place"
 TERM = 30.0

@@ -28,8 +28,8 @@ from gossip.runtime.engine import Engine
 from gossip.runtime.interfaces import TakenOver
 from gossip.stores.loading import begin_epoch
 from tests.gossip.stores.databases import execute
-from tests.support.redis_server import Valkey
-from tests.support.runtime_fakes import memory_components
+from tests.support.fakes.runtime_fakes import memory_components
+from tests.support.servers.redis_server import Valkey
 from tests.support.waiting import DEADLINE, until
 
 EPOCH = 1

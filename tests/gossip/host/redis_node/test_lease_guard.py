@@ -12,8 +12,8 @@ from gossip.host.redis.lease import Lease
 from gossip.host.redis.lease_guard import RENEWALS, TRUSTED, LeaseGuard
 from gossip.host.redis.outage import RedisOutage
 from gossip.runtime.interfaces import TakenOver
-from tests.support.loop_clock import advance_clock
-from tests.support.redis_server import Valkey
+from tests.support.fakes.loop_clock import advance_clock
+from tests.support.servers.redis_server import Valkey
 from tests.support.waiting import DEADLINE, until
 
 EPOCH = 7

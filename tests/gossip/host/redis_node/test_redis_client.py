@@ -15,10 +15,10 @@ from gossip.host.redis.client import (
     open_redis,
     redis_timeout,
 )
-from tests.support.certificate import certified
-from tests.support.ports import free_port
-from tests.support.redis_server import Valkey, replicated, valkey
-from tests.support.tls_proxy import tls_before
+from tests.support.network.ports import free_port
+from tests.support.network.tls_proxy import tls_before
+from tests.support.servers.certificate import certified
+from tests.support.servers.redis_server import Valkey, replicated, valkey
 
 GENEROUS = 20
 """Seconds to wait for a call that should finish within two seconds."""

@@ -18,8 +18,8 @@ from gossip.host.redis import server as redis_server
 from gossip.host.redis.client import open_redis
 from gossip.host.redis.server import SOCKET, local_redis, socket_url
 from gossip.utils.unix_sockets import LONGEST_PATH
-from tests.support.loop_clock import advance_clock
-from tests.support.node_process import has_ended, suspend
+from tests.support.fakes.loop_clock import advance_clock
+from tests.support.nodes.node_process import has_ended, suspend
 from tests.support.waiting import DEADLINE, eventually, until
 
 

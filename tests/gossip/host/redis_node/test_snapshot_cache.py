@@ -19,8 +19,8 @@ from gossip.rpc.snapshot import EncodedMembers, parse, take
 from gossip.runtime.engine import Engine
 from gossip.runtime.tasks import cancel
 from gossip.runtime.timers import instant
-from tests.support.fake_node import FakeNode
-from tests.support.runtime_fakes import EmptyPast, memory_components
+from tests.support.fakes.fake_node import FakeNode
+from tests.support.fakes.runtime_fakes import EmptyPast, memory_components
 from tests.support.waiting import until
 
 

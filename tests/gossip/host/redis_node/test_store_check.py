@@ -21,8 +21,8 @@ from gossip.rpc.server import Address, RpcServer, Store
 from gossip.runtime import registry
 from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import upsert_entries
-from tests.support.fake_hub import Listening
-from tests.support.fake_node import FakeNode
+from tests.support.fakes.fake_hub import Listening
+from tests.support.fakes.fake_node import FakeNode
 from tests.support.waiting import DEADLINE, until
 
 

@@ -8,7 +8,7 @@ from gossip.conf import load
 from gossip.host import presence
 from gossip.host.redis.client import open_redis
 from gossip.host.redis.vacancy import Vacancy
-from tests.support.ports import free_port
+from tests.support.network.ports import free_port
 from tests.support.waiting import until
 
 

@@ -26,7 +26,7 @@ from gossip.stores.journal import DatabaseJournal
 from gossip.stores.loading import Epoch, begin_epoch, load_entries, load_history, load_peers
 from gossip.stores.migrating import prepare_database
 from tests.gossip.stores.databases import database_at, emptied, locked, locked_on, node_row
-from tests.support.frames import entry
+from tests.support.core.frames import entry
 from tests.support.waiting import until
 
 

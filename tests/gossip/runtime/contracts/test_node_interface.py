@@ -29,10 +29,10 @@ from gossip.runtime.listeners import Message, Topics
 from gossip.runtime.message_queue import SendRefused
 from gossip.runtime.watch import ChangeFilter, ChangeKind, WatchRefused
 from gossip.testing.engine import MemoryEngine
-from tests.support.fake_node import FakeNode
-from tests.support.node_interfaces import Subject, in_process, same_machine, socket_path
-from tests.support.redis_server import Valkey
-from tests.support.runtime_fakes import MemoryJournal
+from tests.support.fakes.fake_node import FakeNode
+from tests.support.fakes.node_interfaces import Subject, in_process, same_machine, socket_path
+from tests.support.fakes.runtime_fakes import MemoryJournal
+from tests.support.servers.redis_server import Valkey
 from tests.support.waiting import until
 
 __all__ = ["socket_path"]

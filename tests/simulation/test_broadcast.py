@@ -151,7 +151,8 @@ def test_write_from_fast_clock_does_not_inflate_versions_of_other_keys() -> None
 )
 def test_write_reaches_all_nodes_with_few_frames_per_node(size, options, frames) -> None:
     result = spread(settled(size, **options))
-    assert (result["missed"], 1 <= result["frames"] <= frames) == (0, True), result
+    assert result["missed"] == 0, result
+    assert 1 <= result["frames"] <= frames, result
 
 
 def test_only_the_last_loss_detection_frame_after_a_broadcast_is_flooded() -> None:

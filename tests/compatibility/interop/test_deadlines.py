@@ -48,4 +48,5 @@ def test_release_0_2_preserves_deadline_of_relayed_query_but_sets_none_on_own_qu
             assert next(replies).value == "yes"
         with clients[old].ask("old", None, wait=100):
             query = next(heard[right])
-        assert (query["topic"], "deadline" in query) == ("old", False)
+        assert query["topic"] == "old"
+        assert "deadline" not in query

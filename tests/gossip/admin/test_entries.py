@@ -163,7 +163,8 @@ def test_filters_select_entries_by_state_age_and_writer(client: Client) -> None:
     assert "?key__gt=key%2F00999&amp;state=live" in listed(client, "?state=live&p=10&key__gt=g")[0]
     for path in ("?q=f/", "f_2Fending/change/"):
         page = strip_tags(client.get(LIST + path).content.decode())
-        assert ("2100-01-01 00:00:00 UTC" in page, "4102444800000" in page) == (True, False)
+        assert "2100-01-01 00:00:00 UTC" in page
+        assert "4102444800000" not in page
 
 
 def writers(client: Client) -> list[str]:
@@ -213,10 +214,12 @@ def test_corrupt_entry_is_labelled_as_damaged_and_its_value_is_hidden(
     with connection.cursor() as cursor:
         cursor.execute(f"UPDATE gossip_entry SET {change} WHERE key = 'long'")
     page, _ = listed(client, "?q=long")
-    assert ("<em>damaged</em>" in page, "wrong" in page) == (True, False)
+    assert "<em>damaged</em>" in page
+    assert "wrong" not in page
     for view in ("change", "delete", "history"):
         page = client.get(f"{LIST}long/{view}/", follow=True).content.decode()
-        assert ("is damaged" in page, "wrong" in page) == (True, False)
+        assert "is damaged" in page
+        assert "wrong" not in page
 
 
 def test_list_escapes_html_in_keys_and_values(client: Client) -> None:
@@ -394,7 +397,8 @@ def test_members_history_and_node_pages_require_model_permissions(viewer: Client
         assert viewer.get(f"/admin/now/{path}", follow=True).status_code == 403
     assert viewer.post("/admin/now/members/forget/", {"node_id": "x"}).status_code == 403
     index = viewer.get("/admin/").content.decode()
-    assert ("/peerrow/" in index, "/noderow/" in index) == (True, False)
+    assert "/peerrow/" in index
+    assert "/noderow/" not in index
 
 
 def test_wrong_password_from_logged_in_user_counts_towards_login_limit(

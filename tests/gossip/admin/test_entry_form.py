@@ -99,7 +99,8 @@ def test_conflict_keeps_input_and_second_save_overwrites(client, store, url):
     store(THEIRS)
     page = form.submit()
     [error] = messages(page)
-    assert ('"theirs"' in error, "0xother" in error) == (True, True)
+    assert '"theirs"' in error
+    assert "0xother" in error
     assert (stored(), read_form(page)["value"]) == (b'"theirs"', '"mine"')
     read_form(page).submit()
     assert stored() == b'"mine"'
@@ -110,7 +111,8 @@ def test_concurrent_delete_is_reported_and_second_save_restores_entry(client, st
     form = open_form(client, CHANGE).fill(value='"mine"')
     store(DELETED)
     page = form.submit()
-    assert ("was deleted" in messages(page)[0], stored()) == (True, None)
+    assert "was deleted" in messages(page)[0]
+    assert stored() is None
     read_form(page).submit()
     assert stored() == b'"mine"'
 
@@ -142,7 +144,8 @@ def test_changing_value_keeps_expiry(client, store):
     store(Entry("k", 5, b"1", expires_at=int(time.time() * 1_000) + 31_536_000_000))
     open_form(client, CHANGE).fill(value="2").submit()
     [written] = services.entries()
-    assert (written.value, written.expires_at is not None) == (b"2", True)
+    assert written.value == b"2"
+    assert written.expires_at is not None
 
 
 def test_saving_expired_entry_restores_it_without_expiry(client, fake):
@@ -198,7 +201,8 @@ def test_json_suggested_by_error_stores_intended_value(client, fake, typed, mean
     page = open_form(client, ADD).fill(key="k", value=typed).submit()
     [error] = messages(page)
     read_form(page).fill(value=error.partition("so type ")[2]).submit()
-    assert (stored() is not None, services.get_value("k")) == (True, meant)
+    assert stored() is not None
+    assert services.get_value("k") == meant
 
 
 @pytest.mark.parametrize("typed", ["{'a': 1}", "1e999"])

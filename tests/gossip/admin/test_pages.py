@@ -187,7 +187,8 @@ def test_member_search_ignores_case_and_combines_with_status_filter(
     assert "2 members" in page
     assert r"zürich\u202e" in client.get(f"{MEMBERS}0xb/change/").text
     page = client.get(f"{MEMBERS}?q=ZÜR&only=lost").content.decode()
-    assert ("0xa" in page, "0xb" in page) == (False, True)
+    assert "0xa" not in page
+    assert "0xb" in page
 
 
 @pytest.mark.parametrize("query", ["only=dead", "region=north", "seen=earlier"])
@@ -212,7 +213,8 @@ def test_history_trouble_filter_shows_only_problem_events(client: Client, fake: 
     fake.past.add(1, "peer_removed", "0xa", "node3")
     fake.past.add(2, "peer_joined", "0xa", "node3")
     page = client.get(f"{HISTORY}?q=NODE3&only=trouble").content.decode()
-    assert ("node3 is lost" in page, "node3 joined" in page) == (True, False)
+    assert "node3 is lost" in page
+    assert "node3 joined" not in page
 
 
 def test_member_page_shows_history_only_with_permission(client: Client, fake: FakeNode) -> None:

@@ -106,4 +106,5 @@ def test_pages_have_no_nonce_without_csp(client, fake):
     store(fake)
     for page in ("/admin/gossip/", f"{ENTRIES}licence/history/"):
         response = client.get(page)
-        assert (response.status_code, "nonce" in response.text) == (200, False)
+        assert response.status_code == 200
+        assert "nonce" not in response.text

@@ -67,9 +67,11 @@ async def test_writes_and_error_responses_have_no_age_header(
 ) -> None:
     fake.stale_for = 7.9
     written = await client.put("/gossip/data/k", json=1)
-    assert (written.status_code, "Age" in written.headers) == (201, False)
+    assert written.status_code == 201
+    assert "Age" not in written.headers
     refused = await client.get("/gossip/data?limit=0")
-    assert (refused.status_code, "Age" in refused.headers) == (400, False)
+    assert refused.status_code == 400
+    assert "Age" not in refused.headers
 
 
 @pytest.mark.parametrize("path", [*OF_THE_NODE, "/gossip/events"])

@@ -141,7 +141,8 @@ async def test_node_with_incomplete_data_refuses_listing_instead_of_sending_sync
     fake.stale = word
     assert (await follower.finish()).data["reason"] == "refused"
     response = await client.get("/gossip/events?current=true")
-    assert (response.status_code, word in response.json()["message"]) == (503, True)
+    assert response.status_code == 503
+    assert word in response.json()["message"]
 
 
 async def test_a_listing_that_fails_ends_the_stream(fake: FakeNode) -> None:

@@ -180,7 +180,8 @@ async def test_a_refused_request_sends_nothing(
 async def test_too_deeply_nested_message_gets_400(client: httpx.AsyncClient, depth: int) -> None:
     body = b'{"topic":"t","value":%b%b}' % (b"[" * depth, b"]" * depth)
     answer = await client.post(PATH, content=body, headers={"Content-Type": "application/json"})
-    assert (answer.status_code, "nested" in answer.json()["message"]) == (400, True)
+    assert answer.status_code == 400
+    assert "nested" in answer.json()["message"]
 
 
 @pytest.mark.parametrize("option", ["to=0xa", "wait=1", "ttl=1"])

@@ -226,7 +226,8 @@ def test_node_and_web_process_reload_changed_tokens_file(tmp_path: Path, file: P
     copy.write_text("[shop]")
     named = {"GOSSIP_TOKENS_FILE": str(copy)}
     code, said = NodeProcess(free_port(), tmp_path / "none", settings=named).fail_to_start()
-    assert (code, "line 1" in said) == (1, True)
+    assert code == 1
+    assert "line 1" in said
     copy.write_text(SHOP)
     node = NodeProcess(free_port(), tmp_path / "node", settings={"GOSSIP_TOKENS_FILE": str(file)})
     scaled = ScaledNode(tmp_path / "scaled", web=1, workers=1)

@@ -66,7 +66,8 @@ def test_stored_none_is_not_treated_as_cache_miss(cache: Any) -> None:
 def test_in_operator_reports_whether_key_exists(node: None) -> None:
     cache = GossipCache("", {})
     cache.set("k", None)
-    assert ("k" in cache, "other" in cache) == (True, False)
+    assert "k" in cache
+    assert "other" not in cache
 
 
 def test_get_returns_equal_but_independent_copy_of_value(cache: Any) -> None:

@@ -81,7 +81,8 @@ def test_errors_hide_secret_given_as_bootstrap_peer_or_client_url(tmp_path: Path
 
 def test_error_hides_password_of_url_given_as_file_path(tmp_path: Path) -> None:
     said = complaints(tmp_path, {"GOSSIP_TOKENS_FILE": "postgres://me:hunter@db:5432/node"})
-    assert (said.startswith("GOSSIP_TOKENS_FILE="), "hunter" in said) == (True, False)
+    assert said.startswith("GOSSIP_TOKENS_FILE=")
+    assert "hunter" not in said
 
 
 @pytest.mark.parametrize(

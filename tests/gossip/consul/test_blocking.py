@@ -139,11 +139,13 @@ async def test_index_increases_after_delete_or_new_value_with_same_version(
     [task] = await waiting(client, fake, "/v1/kv/k?raw")
     fake.hold(change)
     index = (changed := await task).headers[INDEX]
-    assert (changed.content, int(index) > NOW) == (change.value or b"", True)
+    assert changed.content == (change.value or b"")
+    assert int(index) > NOW
     assert (await client.get(f"/v1/kv/k?raw&index={index}&wait=1ms")).headers[INDEX] == index
     fake.hold(Entry("k", NOW + 4, b"3"))
     later = await client.get(f"/v1/kv/k?raw&index={index}")
-    assert (later.content, int(later.headers[INDEX]) > int(index)) == (b"3", True)
+    assert later.content == b"3"
+    assert int(later.headers[INDEX]) > int(index)
 
 
 async def test_blocking_query_detects_new_value_with_same_version_right_after_start(

@@ -118,7 +118,8 @@ def test_traefik_restores_route_and_basic_auth_after_node_offering_service_resta
 
 def test_example_does_not_expose_password_hash_in_tags(example: TraefikExample) -> None:
     peers = example.cluster.clients[2].get("/gossip/peers").body.decode()
-    assert ("basicauth" in peers, "$apr1$" in peers) == (True, False)
+    assert "basicauth" in peers
+    assert "$apr1$" not in peers
 
 
 def test_stopped_service_is_removed_from_traefik_before_tag_expires(

@@ -52,7 +52,8 @@ def test_rejected_frame_log_includes_invalid_field(frame: Frame | str, named: st
     subject = Subject()
     subject.accept(1)
     [(peer, why)] = logged(subject.receive(1, frame))
-    assert (peer, named in why) == ("not joined", True), why
+    assert peer == "not joined", why
+    assert named in why, why
     assert subject.statuses() == {}
 
 
@@ -98,19 +99,23 @@ def test_rejected_entry_log_includes_peer_key_and_limit(
     else:
         effects = subject.receive(1, pushing("p", **fields))
     [(peer, why)] = logged(effects)
-    assert (peer, "the-key" in why, named in why) == ("p", True, True), why
+    assert peer == "p", why
+    assert "the-key" in why, why
+    assert named in why, why
 
 
 def test_log_about_entry_without_key_does_not_leak_contents_of_its_value() -> None:
     frame = message("gossip", "a", {"version": 1, "value": {"of": "shop", "key": "secret"}})
     [(_, why)] = logged(mesh().receive(1, frame))
-    assert ("`key`" in why, "secret" in why) == (True, False)
+    assert "`key`" in why
+    assert "secret" not in why
 
 
 def test_entry_exceeding_quota_is_logged() -> None:
     subject = mesh(max_state_bytes=10_000)
     [(_, why)] = logged(subject.receive(1, pushing("a", value="x" * 100_000)))
-    assert ("the-key" in why, "GOSSIP_MAX_STATE_BYTES" in why) == (True, True)
+    assert "the-key" in why
+    assert "GOSSIP_MAX_STATE_BYTES" in why
 
 
 def test_repeated_rejection_is_logged_once_per_minute() -> None:

@@ -422,9 +422,12 @@ async def test_members_and_entries_views_show_only_relevant_health_reasons(
     fake.set_overview(reasons=("slow: node2", "damaged: k"), damaged=1)
     fake.partial = True
     members, keys = await page(client, "?view=members"), await page(client, "?view=keys")
-    assert ("slow: node2" in members, "damaged: k" in members) == (True, False)
-    assert ("slow: node2" in keys, "damaged: k" in keys) == (False, True)
-    assert ("Stale: partial" in members, "Stale: partial" in keys) == (False, True)
+    assert "slow: node2" in members
+    assert "damaged: k" not in members
+    assert "slow: node2" not in keys
+    assert "damaged: k" in keys
+    assert "Stale: partial" not in members
+    assert "Stale: partial" in keys
     assert "1 damaged" in await page(client)
 
 

@@ -182,7 +182,9 @@ def test_errors_include_pid_of_suspended_shell_that_runs_node(laptop: Project) -
         advice = f"process {first.process.pid} runs this node, and started at"
         code, output = laptop.fail_to_start()
         for line in output.splitlines()[-1], second(WRITE.format(2)):
-            assert (code, advice in line, "Stop that process" in line) == (1, True, True), line
+            assert code == 1, line
+            assert advice in line, line
+            assert "Stop that process" in line, line
         first.process.send_signal(signal.SIGCONT)
 
 

@@ -87,7 +87,8 @@ def test_control_characters_from_peers_and_libraries_are_escaped():
 )
 def test_color_is_used_unless_turned_off(variables, has_color):
     output = run("log.warning('standby_lost')", **variables)
-    assert ("\x1b[33mWARNING\x1b[0m" in output, "\x1b" in output) == (has_color, has_color)
+    assert ("\x1b[33mWARNING\x1b[0m" in output) == has_color
+    assert ("\x1b" in output) == has_color
 
 
 def test_time_is_in_users_time_zone_although_django_uses_utc():

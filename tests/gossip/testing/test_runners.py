@@ -243,7 +243,8 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
 
 def assert_passes(project: Project, line: str, passed: str) -> None:
     code, output = project.python(*line.split())
-    assert (code, passed in output) == (0, True), output
+    assert code == 0, output
+    assert passed in output, output
     assert project.client.data() == {"constance/ROWS": 99}
 
 

@@ -92,7 +92,8 @@ async def test_large_frame_is_refused_until_peer_authenticates_if_authentication
         for _ in range(frames):
             await link.wire.send("frame")
         await until(lambda: link.frames or link.codes)
-        assert (bool(link.frames), bool(link.codes)) == (arrives, not arrives)
+        assert bool(link.frames) == arrives
+        assert bool(link.codes) == (not arrives)
 
 
 async def test_handshake_has_host_header_and_no_credentials() -> None:

@@ -127,7 +127,8 @@ def test_health_shows_remedy_for_each_reason_only_on_terminal(tmp_path):
 
 def test_set_warns_if_value_is_omitted_and_input_is_empty(node, script):
     done = script("set", "unset/host", given="")
-    assert (done.code, "VALUE was omitted" in done.errors) == (0, True)
+    assert done.code == 0
+    assert "VALUE was omitted" in done.errors
     assert node.client.data("unset/") == {"unset/host": ""}
     assert script("set", "unset/host", "").errors == ""
 

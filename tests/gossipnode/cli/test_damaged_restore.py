@@ -61,7 +61,8 @@ def test_importing_backup_reports_corrupt_key_unless_prefix_excludes_it(
     local = Script("", tmp_path, GOSSIP_DATA_DIR=str(tmp_path / "new"))
     for options in (["--dry-run"], ["--prefix", BAD], []):
         done = local("import", "copy", *options)
-        assert (done.code, repr(BAD) in done.errors) == (1, True)
+        assert done.code == 1
+        assert repr(BAD) in done.errors
     assert f"exported {len(SOUND)} entries" in local("export", "-").errors
     assert local("import", "copy", "--prefix", "k/1").code == 0
 
@@ -74,7 +75,8 @@ def test_restore_replaces_corrupt_key_on_target_node_only_with_overwrite_option(
         # The node has quarantined the corrupt row, so a backup of the node is missing the key.
         assert script("backup", "lacking").code == 1
         tried = script("import", "lacking", "--dry-run")
-        assert (tried.code, f"in the backup: 1 key ({BAD!r})" in tried.errors) == (1, True)
+        assert tried.code == 1
+        assert f"in the backup: 1 key ({BAD!r})" in tried.errors
 
         restore = "import", str(backup), "--url", url(node), "--prefix"
         for prefix in ("k/few/", "k/"):

@@ -31,7 +31,8 @@ def test_error_for_value_starting_with_dash_suggests_double_dash(
     script: Script, value: str
 ) -> None:
     done = script("set", "minus", value)
-    assert (done.code, "`gossipnode set KEY -- -1`" in done.errors) == (2, True)
+    assert done.code == 2
+    assert "`gossipnode set KEY -- -1`" in done.errors
     assert script("set", "minus", "--", value) == Ended(0, "")
     assert script("get", "minus").output == f"{value}\n"
 
@@ -39,7 +40,8 @@ def test_error_for_value_starting_with_dash_suggests_double_dash(
 def test_dash_value_is_stored_literally_with_hint_if_stdin_is_piped(script: Script) -> None:
     for command in ("set", "send"):
         done = script(command, "dash", "-", given="piped")
-        assert (done.code, "omit VALUE" in done.errors) == (0, True)
+        assert done.code == 0
+        assert "omit VALUE" in done.errors
     assert script("get", "dash").output == "-\n"
     assert on_terminal(script.environment, "set", "dash", "-") == Ended(0, "")
 

@@ -153,7 +153,8 @@ def test_import_fails_for_missing_source_or_unmatched_prefix(
 ) -> None:
     saved({"a": 1})
     done = run("import", *arguments, "--url", url(node))
-    assert (done.code, expected in done.errors) == (ExitCode.FAILED, True)
+    assert done.code == ExitCode.FAILED
+    assert expected in done.errors
 
 
 @contextmanager
@@ -203,7 +204,8 @@ def test_merge_continues_with_warning_if_node_is_catching_up(run):
     merged = 200, {"success": True, "newer": 1}
     with failing_node(exported(), merged, stale="behind") as (address, _):
         done = run("import", file, "--url", address)
-    assert (done.code, "(Gossip-Stale: behind), so this import may" in done.errors) == (0, True)
+    assert done.code == 0
+    assert "(Gossip-Stale: behind), so this import may" in done.errors
 
 
 def test_repeated_merge_sends_entries_again_to_confirm_copies(run):
@@ -221,7 +223,8 @@ def test_merge_continues_with_warning_if_node_cannot_be_read(run, status, attemp
     file = saved(*export_of({"key": "a", "value": 1, "version": 5}))
     with failing_node(*refusals, *merged) as (address, _):
         done = run("import", file, "--url", address)
-    assert (done.code, "1 were newer" in done.errors) == (0, True)
+    assert done.code == 0
+    assert "1 were newer" in done.errors
     assert "Can't compare the file" in done.errors
 
 
@@ -264,11 +267,9 @@ def test_import_skips_key_written_concurrently_or_owned_by_another_node(
     taken = 200, {"success": True, "results": [{"key": "b", "version": 5}]}
     with failing_node(*absent, refused, taken) as (address, bodies):
         done = run("import", saved({key: 1, "b": 2}), "--url", address)
-    assert (done.code, "wrote 1 key from" in done.errors, expected in done.errors) == (
-        0,
-        True,
-        True,
-    )
+    assert done.code == 0
+    assert "wrote 1 key from" in done.errors
+    assert expected in done.errors
     assert bodies[-1] == {"writes": [{"key": "b", "value": 2, "ifVersion": 0}]}
 
 
@@ -287,7 +288,8 @@ def test_import_without_url_option_writes_to_local_database(
     directory = tmp_path / "local"
     local = Script(f"http://localhost:{free_port()}", tmp_path, GOSSIP_DATA_DIR=str(directory))
     tried = local("import", "-", "--dry-run", given='{"a": 1}')
-    assert (tried.output, "GOSSIP_URL is set" in tried.errors) == ("a\n", True)
+    assert tried.output == "a\n"
+    assert "GOSSIP_URL is set" in tried.errors
     assert local("import", "-", given='{"a": }').code == 1
     assert not directory.exists()
     ahead = int(time.time() * 1_000) + 10**9
@@ -359,7 +361,8 @@ def test_all_write_commands_support_copies_option(
     )
     for copies, code in (("2", ExitCode.UNREACHABLE), ("0", ExitCode.USAGE), ("", ExitCode.USAGE)):
         done = run(*command, "--url", url(node), "--copies", copies)
-        assert (done.code, "copies" in done.errors) == (code, True), done.errors
+        assert done.code == code, done.errors
+        assert "copies" in done.errors, done.errors
     assert node.client.data("copies/") == {"copies/k": 0}
     assert run(*command, "--url", url(node), "--copies", "all").code == 0
     assert node.client.data("copies/") == ({} if "delete" in command else {"copies/k": "new"})
@@ -376,4 +379,5 @@ def test_delete_prefix_reports_deletes_that_reached_too_few_replicas(run: Run) -
 
 def test_local_import_rejects_copies_option(run: Run) -> None:
     done = run("import", saved({"a": 1}), "--copies", "2")
-    assert (done.code, "--copies needs --url" in done.errors) == (ExitCode.USAGE, True)
+    assert done.code == ExitCode.USAGE
+    assert "--copies needs --url" in done.errors

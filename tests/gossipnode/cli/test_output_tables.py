@@ -45,7 +45,9 @@ def test_wrapped_keys_and_values_lose_no_characters(draw: Draw) -> None:
 
 def test_truncated_value_has_ellipsis_and_json_hint(draw: Draw) -> None:
     shown, errors = draw(80, ("KEY", "VALUE"), [("k", "v" * (CELL + 1))])
-    assert (shown.count("v"), "v…" in shown, "--json" in errors) == (CELL, True, True)
+    assert shown.count("v") == CELL
+    assert "v…" in shown
+    assert "--json" in errors
 
 
 def test_trailing_space_in_key_is_shown_escaped(draw: Draw) -> None:

@@ -56,7 +56,8 @@ def test_local_import_accepts_node_owned_key_signed_by_owner(strict, local):
 def test_restore_dry_run_skips_keys_owned_by_other_nodes(strict, local):
     for way in ([], ["--url", url(strict)]):
         done = local("import", "-", "--restore", "--dry-run", *way, given=UNSIGNED)
-        assert (done.output, "only their own node" in done.errors) == ("plain\n", True)
+        assert done.output == "plain\n"
+        assert "only their own node" in done.errors
 
 
 def test_dry_run_sends_no_writes_and_includes_keys_owned_by_target_node(strict, local):

@@ -38,7 +38,9 @@ def test_token_command_prints_reminder_to_save_token(command):
 @pytest.mark.parametrize("name", ["", "a.b]", "a\n", "x" * 65])
 def test_invalid_token_name_is_rejected(command, name):
     done = command("token", name)
-    assert (done.code, done.output, "ASCII letters" in done.errors) == (2, "", True)
+    assert done.code == 2
+    assert done.output == ""
+    assert "ASCII letters" in done.errors
 
 
 def test_token_is_not_created_if_stdout_and_stderr_go_to_same_file(tmp_path):
@@ -63,5 +65,6 @@ def test_generated_token_scope_is_enforced_for_import_and_dry_run(tmp_path):
             assert shop(*asked, given='{"shop/a": 1}').code == 0
             for key in ("other", f"@0x{'ab' * 32}/status"):
                 done = shop(*asked, given=json.dumps({key: 1}))
-                assert (done.code != 0, "lacks the right `write`" in done.errors) == (True, True)
+                assert done.code != 0
+                assert "lacks the right `write`" in done.errors
             assert node.client.data() == ({} if dry else {"shop/a": 1})

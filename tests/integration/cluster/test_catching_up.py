@@ -127,7 +127,8 @@ def test_node_over_quota_starts_and_rejects_only_writes_that_add_data(make: Make
     node.bring_up()
     client = node.client
     refused = client.post("new", 1)
-    assert (refused.status, "GOSSIP_MAX_STATE_BYTES" in refused.json["message"]) == (507, True)
+    assert refused.status == 507
+    assert "GOSSIP_MAX_STATE_BYTES" in refused.json["message"]
     assert client.health()["reasons"][0].startswith("quota: ")
     assert client.post("k0", "y" * 100_000).status == 201
     assert [client.delete(f"k{number}").status for number in range(11)] == [200] * 11

@@ -47,7 +47,8 @@ def check_copies(node: NodeProcess, directory: Path, key: str, *, by_url: bool) 
     assert (refused.code, old.read_text()) == (code, "last night")
     assert "choose a new file name" in refused.errors
     saved = script("export", new.name, *options)
-    assert (saved.code, "may be missing" in saved.errors) == (code, True)
+    assert saved.code == code
+    assert "may be missing" in saved.errors
     assert f'{{"key":"{key}"' in new.read_text()
     assert new.read_text().splitlines()[-1].startswith('{"entries":')
     if by_url:

@@ -86,7 +86,8 @@ def test_read_only_backup_opens_in_either_journal_mode(backup: Path, mode: str) 
         assert offline.client.read("backup/k").json["data"] == "then"
     variables = {"GOSSIP_DATA_DIR": str(backup)}
     status, output, errors = manage(variables, "gossip", "export", "-", prefix=WITHOUT_PRIVILEGE)
-    assert (status, "backup/k" in output) == (0, True), errors
+    assert status == 0, errors
+    assert "backup/k" in output, errors
     backup.chmod(0o700)
 
 
@@ -155,7 +156,8 @@ def test_offline_node_serves_backup_without_changing_backup_or_cluster(
         assert offline.client.read("backup/k").json["data"] == "then"
         assert offline.client.node_id() == node.client.node_id()
         refused = offline.client.request("PUT", "/gossip/data/k", b"1")
-        assert (refused.status, "to be read" in refused.json["message"]) == (503, True)
+        assert refused.status == 503
+        assert "to be read" in refused.json["message"]
         health = offline.client.get("/gossip/health").json["health"]
         assert health["reasons"] == [f"offline: this is what {backup} holds"]
         assert other.client.read("backup/k").json["data"] == "now"
@@ -179,9 +181,11 @@ def test_backup_fails_if_target_exists_or_source_is_empty(cluster: Cluster, tmp_
     there.mkdir()
     data_dir = str(cluster.nodes[0].data_dir)
     status, _, errors = manage({"GOSSIP_DATA_DIR": data_dir}, "gossip", "backup", str(there))
-    assert (status, "exists" in errors[-1]) == (1, True)
+    assert status == 1
+    assert "exists" in errors[-1]
     status, _, errors = manage({"GOSSIP_DATA_DIR": str(there)}, "gossip", "backup", f"{there}/b")
-    assert (status, "doesn't exist" in errors[-1]) == (1, True)
+    assert status == 1
+    assert "doesn't exist" in errors[-1]
     assert list(there.iterdir()) == []
 
 

@@ -41,7 +41,8 @@ def test_node_services_require_cluster_keys_from_mounted_directory(name: str) ->
     service = SERVICES[name]
     node = load({key: interpolated(it) for key, it in service["environment"].items()}, Path("/app"))
     [warning] = node.warnings
-    assert (node.admission, "GOSSIP_READ_ACCESS=token" in warning) == (Admission.REQUIRE, True)
+    assert node.admission == Admission.REQUIRE
+    assert "GOSSIP_READ_ACCESS=token" in warning
     assert node.cluster_keys_file is not None
     assert f"./keys:{node.cluster_keys_file.parent}:ro" in service["volumes"]
     assert "ports" not in service

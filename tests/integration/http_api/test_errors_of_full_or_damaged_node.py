@@ -63,7 +63,8 @@ def test_pages_show_damaged_key_html_escaped_and_set_command_repairs_key(tmp_pat
         damage(node, key)
         script = Script(url(node), tmp_path)
         unread = script("get", key)
-        assert (unread.code, "damaged" in unread.errors) == (5, True)
+        assert unread.code == 5
+        assert "damaged" in unread.errors
         with closing(Browser(node)) as browser:
             assert "Log out" in browser.log_in().text
             for path in ("/", "/admin/now/history/"):
@@ -98,7 +99,8 @@ def test_client_gets_503_instead_of_missing_key_until_new_node_has_synced(
                 for answer in answers:
                     assert (answer.status, answer.headers["Retry-After"]) == (503, "1")
                 page = newcomer.client.get("/")
-                assert (page.status, b">This node is catching up" in page.body) == (200, True)
+                assert page.status == 200
+                assert b">This node is catching up" in page.body
                 assert b"\ngossip_complete 0.0\n" in newcomer.client.get("/metrics").body
             assert read.result().value == waited.result().value == 1
             state = newcomer.client.get("/gossip/state").json["state"]

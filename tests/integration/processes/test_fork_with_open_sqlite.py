@@ -39,7 +39,8 @@ def site(tmp_path):
 
 def last_line(site, program):
     code, output = site.python("-W", "ignore", "-c", PRELUDE + program)
-    assert (code, "Traceback" in output) == (0, False), output
+    assert code == 0, output
+    assert "Traceback" not in output, output
     return output.splitlines()[-1]
 
 

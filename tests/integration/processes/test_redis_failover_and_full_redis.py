@@ -91,7 +91,8 @@ def test_worker_exits_with_error_if_redis_forbids_scripts(
     with valkey(options=options) as server:
         worker.settings["GOSSIP_REDIS_URL"] = server.url
         code, errors = worker.fail_to_start(20)
-    assert (code, "standing_by" in errors) == (1, False)
+    assert code == 1
+    assert "standing_by" not in errors
     assert "scripts" in errors.splitlines()[-1]
 
 
@@ -106,5 +107,6 @@ def test_worker_exits_with_error_on_redis_cluster_redirect(node: ScaledNode) -> 
         eventually(lambda: b"cluster_state:ok" in other.call("CLUSTER", "INFO"))
         worker.settings["GOSSIP_REDIS_URL"] = other.tcp_url
         code, errors = worker.fail_to_start(20)
-    assert (code, "standing_by" in errors) == (1, False)
+    assert code == 1
+    assert "standing_by" not in errors
     assert "Redis Cluster" in errors.splitlines()[-1]

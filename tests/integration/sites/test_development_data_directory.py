@@ -74,7 +74,8 @@ def test_production_cluster_rejects_development_data_directory(site, variable):
     advice = f"{site.store} was created in development"
     assert site.evaluate("value('k')").startswith(f"NoEngine: {advice}")
     code, errors = site.fail_to_start()
-    assert (code, advice in errors) == (1, True)
+    assert code == 1
+    assert advice in errors
 
 
 @pytest.mark.parametrize("kept", mostly_full(["production", "laptop"]))
@@ -86,7 +87,8 @@ def test_site_recovers_after_deleting_development_marker_or_directory(site, tmp_
         with site.serve("uvicorn --port {port} shop.asgi:application") as server:
             server.wait_for("Uvicorn running")
             answer = site.client.read("k")
-            assert (answer.status, b"created in development" in answer.body) == (503, True)
+            assert answer.status == 503
+            assert b"created in development" in answer.body
             if kept == "laptop":
                 (site.store / "development").unlink()
             else:
@@ -350,4 +352,5 @@ def test_development_marker_does_not_break_site_admin_tests(site):
     site.settings["GOSSIP_CLUSTER"] = "production"
     site.try_a_value()
     code, output = site.python("-m", "django", "test", "shop")
-    assert (code, "Ran 1 test" in output) == (0, True), output
+    assert code == 0, output
+    assert "Ran 1 test" in output, output

@@ -34,7 +34,8 @@ def test_changing_cluster_name_or_node_id_keeps_data_but_forgets_members(
         with NodeProcess(free_port(), second.data_dir, settings=changed) as copy:
             # No need to wait here, because a node becomes ready only after its first connection
             # attempts have finished.
-            assert (copy.client.data(), bool(members(copy))) == ({"k": 1}, not changed)
+            assert copy.client.data() == {"k": 1}
+            assert bool(members(copy)) == (not changed)
             assert ("members_forgotten" in copy.tail()) == bool(changed)
 
 
@@ -79,7 +80,8 @@ GOSSIP = {{"GOSSIP_API_TOKENS": "a-token-of-this-test"}}
                     lambda path=path: b"a database of its own" in loser.client.get(path).body
                 )
                 answer = loser.client.get(path)
-                assert (answer.status, b"a restart takes" in answer.body) == (503, True)
+                assert answer.status == 503
+                assert b"a restart takes" in answer.body
             # Check for three seconds that the node stays stopped. A node in a site normally tries
             # to restart after one second, which would take the database back.
             with pytest.raises(AssertionError):
@@ -105,9 +107,9 @@ def test_mysql_is_rejected_only_for_gossip_database_alias(tmp_path: Path, alias:
     for command in commands + ["rungossip --skip-checks"] * (alias == "gossip"):
         code, output = project.python("-m", "django", *command.split())
         refused = "DATABASES['gossip'] is mysql, but a node needs SQLite or PostgreSQL" in output
-        assert (code, refused, "Traceback" in output) == (alias == "gossip", code == 1, False), (
-            output
-        )
+        assert code == (alias == "gossip"), output
+        assert refused == (code == 1), output
+        assert "Traceback" not in output, output
 
 
 @pytest.mark.full

@@ -51,7 +51,8 @@ def fault(node: NodeProcess, tmp_path: Path) -> Path:
 def test_failed_fsync_reports_write_outcome_as_unknown(node: NodeProcess, fault: Path) -> None:
     fault.touch()
     doubtful = node.client.post("k", "doubtful")
-    assert (doubtful.status, "may still happen" in doubtful.json["message"]) == (503, True)
+    assert doubtful.status == 503
+    assert "may still happen" in doubtful.json["message"]
     assert doubtful.effect == "unknown"
     refused = node.client.post("behind", 1)
     assert refused.json["message"].startswith("The write was refused (journal)")
@@ -110,10 +111,16 @@ def test_export_and_backup_report_corrupt_key(node: NodeProcess, tmp_path: Path)
     flip_a_bit(node)
     file, backup = tmp_path / "state.jsonl", tmp_path / "backup"
     status, _, errors = gossip(node, "export", str(file))
-    assert (status, "key 'k' is damaged" in errors, file.exists()) == (1, True, False)
+    assert status == 1
+    assert "key 'k' is damaged" in errors
+    assert not file.exists()
     status, _, errors = gossip(node, "backup", str(backup))
-    assert (status, "keys are damaged: 'k'" in errors, backup.exists()) == (1, True, True)
+    assert status == 1
+    assert "keys are damaged: 'k'" in errors
+    assert backup.exists()
     node.bring_up()
     status, _, errors = gossip(node, "export", str(file))
-    assert (status, "may be missing: damaged and not yet repaired: 'k'" in errors) == (1, True)
-    assert (b"sound" in file.read_bytes(), b"price" in file.read_bytes()) == (True, False)
+    assert status == 1
+    assert "may be missing: damaged and not yet repaired: 'k'" in errors
+    assert b"sound" in file.read_bytes()
+    assert b"price" not in file.read_bytes()

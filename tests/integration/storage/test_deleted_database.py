@@ -66,7 +66,8 @@ def assert_untouched(data_dir):
 def assert_refuses_and_exports(client, directory):
     for _ in range(3):
         answer = client.post("after", 2)
-        assert (answer.status, b"export FILE --url" in answer.body) == (503, True)
+        assert answer.status == 503
+        assert b"export FILE --url" in answer.body
     url = f"http://localhost:{client.port}"
     ended = Script(url, directory)("export", "saved.jsonl", "--url", url)
     assert ended.code == 0, ended.errors

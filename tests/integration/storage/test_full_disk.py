@@ -128,7 +128,8 @@ def test_start_on_full_disk_says_that_disk_is_full(disk: Path, on_sqlite: NodePr
     on_sqlite.stop()
     fill(disk)
     code, errors = on_sqlite.fail_to_start()
-    assert (code, "The disk is full" in errors.splitlines()[-1]) == (1, True), errors
+    assert code == 1, errors
+    assert "The disk is full" in errors.splitlines()[-1], errors
 
 
 @pytest.mark.parametrize("database", ["on_sqlite", "on_postgres"])

@@ -140,7 +140,8 @@ def test_slow_stream_of_writes_is_batched_into_fewer_frames(others: int) -> None
         effects += latest + subject.wait(0.05)
     effects += subject.wait(0.25)
     frames = pushes(effects, link)
-    assert (len(pushed(effects, link)), len(frames) < 50) == (100, True)
+    assert len(pushed(effects, link)) == 100
+    assert len(frames) < 50
 
 
 def calls(action: Callable[[], object]) -> int:
@@ -220,7 +221,8 @@ def test_address_that_leads_to_self_is_redialed_with_backoff() -> None:
             subject.receive(out + 1, own_join)
             subject.lose(out + 1, CloseCode.OWN_ID)
             subject.lose(out, CloseCode.OWN_ID)
-    assert (times[1] <= 10, len(times) <= 7) == (True, True)
+    assert times[1] <= 10
+    assert len(times) <= 7
 
 
 def test_members_that_left_do_not_cause_minority_status() -> None:

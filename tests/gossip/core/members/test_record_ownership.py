@@ -357,7 +357,8 @@ def without_the_row_of_the_owner() -> Subject:
 def test_attacker_cannot_take_node_id_by_making_its_membership_entry_expire_early() -> None:
     subject = without_the_row_of_the_owner()
     subject.receive(1, rows(row(with_key(BOUND, OTHER_KEY, by=9), key=OTHER_KEY)))
-    assert (BOUND in subject.statuses(), subject.refused["record"]) == (False, 1)
+    assert BOUND not in subject.statuses()
+    assert subject.refused["record"] == 1
 
 
 def test_owner_of_reserved_id_can_return_after_its_membership_entry_expires() -> None:

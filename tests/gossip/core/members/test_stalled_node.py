@@ -66,7 +66,8 @@ def test_recently_stalled_node_does_not_dial_new_members_when_peers_go_silent() 
         spoken(subject, 2, a=1)
         return sum("far" in url for url in dials(subject.wait(2.9)))
 
-    assert (dialed_in_silence(0) >= 12, dialed_in_silence(LATE_FOR / 2) <= 1) == (True, True)
+    assert dialed_in_silence(0) >= 12
+    assert dialed_in_silence(LATE_FOR / 2) <= 1
 
 
 @pytest.mark.parametrize(("capabilities", "busy"), [((NATIVE,), True), ((NATIVE, MESH), False)])

@@ -201,7 +201,8 @@ def test_update_notice_is_emitted_only_when_tags_of_known_member_change() -> Non
 def test_record_with_non_string_tag_value_is_refused() -> None:
     subject = listening()
     deliver_rows(subject, row(record("x", tags={"role": 1})))
-    assert ("x" in subject.statuses(), subject.refused) == (False, {"record": 1})
+    assert "x" not in subject.statuses()
+    assert subject.refused == {"record": 1}
 
 
 @pytest.mark.parametrize("name", ["", "a b", "-a", "a" * 65])

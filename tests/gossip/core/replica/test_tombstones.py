@@ -284,7 +284,8 @@ def test_tombstone_past_grace_period_gets_new_timestamp_when_it_deletes_value() 
     subject, timely = after_dropping(), deleted(21, days=0.5)
     subject.hold(value_of(20), value_of(21))
     late, same = stored(offered(subject, deleted(20), timely))
-    assert (late.timestamp >= WALL, same.timestamp) == (True, timely.timestamp)
+    assert late.timestamp >= WALL
+    assert same.timestamp == timely.timestamp
 
 
 def test_received_tombstone_too_old_to_keep_has_its_hash_stored_only_once() -> None:
@@ -321,7 +322,8 @@ def test_republished_tombstones_stay_within_quota() -> None:
     subject.joined(1, "a")
     offered(subject, *map(value_of, range(100)))
     overview = subject.node.overview(subject.now)
-    assert (overview.live, 0 < overview.state_bytes <= 17_500) == (0, True)
+    assert overview.live == 0
+    assert 0 < overview.state_bytes <= 17_500
 
 
 def test_import_skips_already_deleted_values_and_already_discarded_tombstones() -> None:

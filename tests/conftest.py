@@ -6,7 +6,6 @@ import resource
 import signal
 import sys
 from collections.abc import AsyncIterator, Generator, Iterator
-from functools import cache
 from math import inf
 from pathlib import Path
 
@@ -20,7 +19,7 @@ from gossip.host.redis.client import open_redis
 from gossip.lookup import Lookup
 from gossip.runtime import registry, timers
 from tests.support import system
-from tests.support.marks import quick_subjects
+from tests.support.marks import is_quick_by_default
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.servers.postgres import Postgres, postgres
 from tests.support.servers.redis_server import PROGRAM, Valkey, valkey
@@ -62,13 +61,29 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Make a plain `pytest` run the same tests as `make test`, which excludes `full` tests.
+    """Select the quick suite for `make test` and for a plain `pytest`."""
+    if _runs_quick_suite(config):
+        config.option.markexpr = "quick"
 
-    If a file or directory is given on the command line, all of its tests run.
-    """
+
+def _runs_quick_suite(config: pytest.Config) -> bool:
+    """Return False if the command line chooses tests by path, by marker or with `testpaths`."""
     unnamed = config.args_source is config.ArgsSource.TESTPATHS
-    if unnamed and config.getini("testpaths") != ["tests"]:
-        config.option.markexpr = config.option.markexpr or "not full"
+    # `make test` always passes "not full", because that also applies to a path in its `ARGS`.
+    unmarked = config.option.markexpr in {"", "not full", "quick"}
+    return unnamed and unmarked and config.getini("testpaths") != ["tests"]
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_sessionstart(session: pytest.Session) -> Generator[None]:
+    """Say what the quick suite leaves out, before pytest prints anything else."""
+    reporter = session.config.pluginmanager.get_plugin("terminalreporter")
+    if reporter is not None and _runs_quick_suite(session.config):
+        reporter.write_line(
+            "The quick suite leaves out slow tests, most tests of real nodes, and tests that need"
+            " more than Python. Run those with `make test-rest`."
+        )
+    return (yield)
 
 
 def pytest_report_header() -> str:
@@ -76,20 +91,30 @@ def pytest_report_header() -> str:
     return f"redis server: {PROGRAM}"
 
 
-def pytest_itemcollected(item: pytest.Item) -> None:
-    """Add the `quick` marker to the tests of `make test`, so `make test-rest` can skip them."""
-    if _is_quick(item.path) and item.get_closest_marker("full") is None:
-        item.add_marker("quick")
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Start the quick suite sooner, by not importing the files that have no quick tests."""
+    is_test_file = collection_path.match("test_*.py")
+    if is_test_file and _runs_quick_suite(config) and not is_quick_by_default(collection_path):
+        return "mark.quick" not in collection_path.read_text() or None
+    return None
 
 
-@cache
-def _is_quick(file: Path) -> bool:
-    return any(map(file.is_relative_to, quick_subjects()))
-
-
+@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Run the slow soak test first, so that it isn't still running when all others are done."""
+    """Give the `quick` marker to exactly the tests of `make test`, and run the soak test first."""
+    quick = list(filter(_is_quick, items))
+    # Remove the marker from files and classes, because their slow tests would inherit it.
+    for node in {node for item in items for node in item.listchain()}:
+        node.own_markers[:] = [mark for mark in node.own_markers if mark.name != "quick"]
+    for item in quick:
+        item.add_marker("quick")
+    # The soak test is so slow that it would otherwise still be running when all others are done.
     items.sort(key=lambda item: item.path.name != "test_soak.py")
+
+
+def _is_quick(item: pytest.Item) -> bool:
+    marks = {mark.name for mark in item.iter_markers()}
+    return ("quick" in marks or is_quick_by_default(item.path)) and not marks & {"slow", "full"}
 
 
 def pytest_collection_finish() -> None:

@@ -5,6 +5,8 @@ import pytest
 import gossip
 from tests.compatibility import surface
 
+pytestmark = pytest.mark.quick
+
 
 def test_public_api_is_backward_compatible_with_last_release() -> None:
     _, released = surface.released()

@@ -26,6 +26,8 @@ from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
 from tests.support.nodes.multi_process_node import PlainNode, ScaledNode
 from tests.support.waiting import DEADLINE, PROMPTLY, eventually, expired
 
+pytestmark = pytest.mark.quick
+
 INTERVAL, HEARTBEAT, SUSPICION, CLEANUP = 0.1, 0.25, 4.0, 4.0
 HISTORY = 100
 SETTINGS = {

@@ -4,7 +4,6 @@ import pytest
 from packaging.utils import canonicalize_name
 
 from tests.repository.declared_versions import PYPROJECT, PYTHONS, ROOT, pinned, read, supported
-from tests.support.marks import quick_subjects
 
 
 @pytest.mark.parametrize("python", PYTHONS)
@@ -37,5 +36,7 @@ def test_package_data_includes_every_non_python_file(package: str) -> None:
 
 
 def test_all_pytest_testpaths_exist() -> None:
-    """A missing path in `testpaths` is silently ignored, so `make test` would skip its tests."""
-    assert [subject for subject in quick_subjects() if not subject.exists()] == []
+    """`make test` would silently skip the quick tests of a directory that isn't listed."""
+    tests = ROOT / "tests"
+    found = {f"tests/{file.relative_to(tests).parts[0]}" for file in tests.rglob("test_*.py")}
+    assert set(PYPROJECT["tool"]["pytest"]["ini_options"]["testpaths"]) == found

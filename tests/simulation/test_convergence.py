@@ -5,6 +5,8 @@ import pytest
 from tests.simulation.acceptance import acceptance
 from tests.support.marks import mostly_full
 
+pytestmark = pytest.mark.quick
+
 
 @pytest.mark.full
 def test_large_cluster_converges_after_loss_partition_and_crashes() -> None:

@@ -2,8 +2,12 @@
 
 import sys
 
+import pytest
+
 from tests.simulation.acceptance import acceptance
 from tests.support.child_process import run_python
+
+pytestmark = pytest.mark.quick
 
 
 def digest(seed: int) -> str:

@@ -9,6 +9,8 @@ from gossip.core.effects import NoticeKind
 from gossip.sim.cluster import Cluster, url_of
 from tests.simulation.clusters import suspected_by_all
 
+pytestmark = pytest.mark.quick
+
 PATIENT = {"suspicion_timeout": 30.0, "suspicion_timeout_is_set": True}
 LAST = "n003"
 

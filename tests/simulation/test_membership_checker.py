@@ -10,6 +10,8 @@ from tests.simulation.clusters import crowd
 from tests.simulation.member_faults import FAULTS, RIGHT, SHORTAGES, Trial, prove
 from tests.simulation.member_judge import Deadlines, MemberJudge, MemberReport
 
+pytestmark = pytest.mark.quick
+
 NAMES = "abc"
 
 

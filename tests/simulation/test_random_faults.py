@@ -15,6 +15,8 @@ from gossip.sim.invariants import InvariantBroken
 from tests.simulation.troubles import HASHES, SIZES, STORIES, troubles
 from tests.support.marks import mostly_full
 
+pytestmark = pytest.mark.quick
+
 SEEDS = range(1, 31)
 
 

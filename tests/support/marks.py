@@ -1,6 +1,5 @@
 """Divides the tests between `make test` and `make test-full`."""
 
-import tomllib
 from collections.abc import Iterable
 from functools import cache
 from pathlib import Path
@@ -9,12 +8,13 @@ import pytest
 
 from tests.support.child_process import ROOT
 
+QUICK_BY_DEFAULT = [ROOT / "tests" / name for name in ("gossip", "gossipnode", "repository")]
+
 
 @cache
-def quick_subjects() -> list[Path]:
-    """The files and directories of `make test`."""
-    options = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["pytest"]["ini_options"]
-    return [ROOT / path for path in options["testpaths"]]
+def is_quick_by_default(file: Path) -> bool:
+    """Return True if `make test` runs this file's tests unless they are marked `slow` or `full`."""
+    return any(map(file.is_relative_to, QUICK_BY_DEFAULT))
 
 
 def mostly_full(cases: Iterable[object], quick: int = 1) -> list[object]:

@@ -18,6 +18,8 @@ from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import DEADLINE
 
+pytestmark = pytest.mark.quick
+
 BY_DEFAULT = {
     "GOSSIP_INTERVAL": "5000",
     "GOSSIP_HEARTBEAT_INTERVAL": "10000",

@@ -16,6 +16,8 @@ from gossip.services import Absent, All, AtVersion, EntryFault, OneOf, Present, 
 from gossip.templatetags import gossip as filters
 from gossip.utils.log import ThrottledWarnings
 
+pytestmark = pytest.mark.quick
+
 ANY: Any = None
 CONDITIONS: list[Any] = [
     *(True, False, 3, Absent, (Absent(), AtVersion(3)), [Present()], {"type": "Absent"}),

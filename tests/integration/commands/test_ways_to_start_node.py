@@ -11,6 +11,8 @@ from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
 from tests.support.nodes.node_process import Launch
 from tests.support.waiting import DEADLINE, eventually
 
+pytestmark = pytest.mark.quick
+
 # After shutting down, uvicorn raises the signal again, so its exit status shows SIGTERM.
 EXIT_CODES = {Launch.RUNGOSSIP: 0, Launch.DAPHNE: 0, Launch.UVICORN: -signal.SIGTERM}
 

@@ -11,6 +11,8 @@ from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
 from tests.support.nodes.node_process import Launch, NodeProcess
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.quick
+
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:

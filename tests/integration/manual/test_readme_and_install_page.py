@@ -17,6 +17,8 @@ from tests.support.nodes.node_process import NodeProcess
 from tests.support.sites.temporary_projects import append_to_files
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.quick
+
 GUIDE = "docs/django/install.md"
 DOCTEST = """
 import doctest, sys

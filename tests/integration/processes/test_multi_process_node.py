@@ -13,6 +13,8 @@ from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
 from tests.support.nodes.multi_process_node import Mixed
 from tests.support.waiting import DEADLINE, eventually
 
+pytestmark = pytest.mark.quick
+
 
 @pytest.fixture(scope="module")
 def shared_mixed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mixed]:

@@ -1,8 +1,10 @@
 """Connecting to a name with several addresses: one that works is enough."""
 
+import socket
 import ssl
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -14,7 +16,7 @@ from gossip.core.members.dial_failures import explain_failure
 from gossip.runtime.interfaces import DialRefused
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.fetcher import HttpFetcher
-from gossip.transport.resolver import Resolver
+from gossip.transport.resolver import Lookups, Resolver
 from tests.gossip.transport.loopback_links import HERE, linked, node
 from tests.support.fakes.fake_hub import Listening
 from tests.support.fakes.fake_resolver import leading_to, silent
@@ -117,8 +119,12 @@ async def test_host_header_omits_trailing_dot() -> None:
     ],
 )
 async def test_unresolvable_host_error_includes_cause(host: str, cause: str) -> None:
-    refused = await refusal(f"ws://{host}:{free_port()}/ws")
-    assert (str(refused), refused.refused) == (cause, False)
+    # With this flag, the system reports every name as unknown without asking a name server.
+    getaddrinfo = partial(socket.getaddrinfo, flags=socket.AI_NUMERICHOST)
+    resolver = Resolver(look_up=Lookups(getaddrinfo))
+    refused = await refusal(f"ws://{host}:{free_port()}/ws", resolver)
+    assert str(refused) == cause
+    assert refused.refused is False
 
 
 async def test_connect_timeout_error_includes_duration() -> None:

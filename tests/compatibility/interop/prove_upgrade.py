@@ -9,6 +9,9 @@ old node is gone.
 
 Seed 3 has 80 nodes of 0.6.0, which is too many for a full mesh. Seed 4 has five nodes of 0.7.0, and
 seed 5 has five of 0.8.0.
+
+Release 0.5.0 can't choose eager links, the connections used to forward entries. In 0.6.0, a
+bootstrap peer never refers a joining node to other members.
 """
 
 import random
@@ -20,24 +23,16 @@ from tempfile import TemporaryDirectory
 from gossip.core.limits import Limits
 from tests.compatibility.interop.upgrade_traffic import UpgradeTraffic
 from tests.support.nodes.cluster import Cluster, with_key
-from tests.support.nodes.earlier_releases import (
-    RELEASE_0_3,
-    RELEASE_0_5,
-    RELEASE_0_6,
-    RELEASE_0_7,
-    RELEASE_0_8,
-    checkout,
-    run_from,
-)
+from tests.support.nodes.earlier_releases import checkout, run_from
 from tests.support.proofs import proof
 from tests.support.waiting import eventually
 
 CLUSTERS = (
-    (RELEASE_0_5, 40, True),
-    (RELEASE_0_3, 40, False),
-    (RELEASE_0_6, 80, True),
-    (RELEASE_0_7, 5, True),
-    (RELEASE_0_8, 5, True),
+    ("0.5.0", 40, True),
+    ("0.3.0", 40, False),
+    ("0.6.0", 80, True),
+    ("0.7.0", 5, True),
+    ("0.8.0", 5, True),
 )
 """For each seed: the release, the number of nodes, and whether they use a cluster key."""
 WHOLE = "whole"

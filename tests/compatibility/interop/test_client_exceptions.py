@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.child_process import ROOT, clean_environment, run_python
 from tests.support.nodes.cluster import Cluster
-from tests.support.nodes.earlier_releases import RELEASE_0_8, RELEASE_0_9, checkout, run_from
+from tests.support.nodes.earlier_releases import checkout, run_from
 
 pytestmark = pytest.mark.full
 
@@ -20,7 +20,7 @@ SETTINGS = {
     # The paused peer must stay a member while the write waits for its confirmation.
     "GOSSIP_SUSPICION_TIMEOUT": "60000",
 }
-RELEASES = {"0.8.0": RELEASE_0_8, "0.9.0": RELEASE_0_9}
+RELEASES = ("0.8.0", "0.9.0")
 
 EXPECTED = {
     "read of missing key": None,
@@ -50,7 +50,7 @@ EXPECTED = {
 def code(tmp_path_factory):
     """The directory of each release's source code."""
     directory = tmp_path_factory.mktemp("releases")
-    released = {name: checkout(directory / name, commit) for name, commit in RELEASES.items()}
+    released = {release: checkout(directory / release, release) for release in RELEASES}
     return released | {"current": ROOT}
 
 

@@ -11,7 +11,7 @@ from gossip.core.members.sizes import CROWDED_DEGREE
 from tests.support.clients.node_client import dialed
 from tests.support.network.closed_port import CLOSED
 from tests.support.network.ports import free_port
-from tests.support.nodes.earlier_releases import RELEASE_0_3, RELEASE_0_6, checkout, run_from
+from tests.support.nodes.earlier_releases import checkout, run_from
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
@@ -25,7 +25,7 @@ overlay.SETTLED = float("inf")
 """
 
 
-@pytest.mark.parametrize("release", [None, RELEASE_0_6, RELEASE_0_3])
+@pytest.mark.parametrize("release", [None, "0.6.0", "0.3.0"])
 def test_new_node_stays_unready_while_bootstrap_peer_is_at_its_connection_limit(tmp_path, release):
     # Use long timeouts, because the fake members don't answer pings.
     patient = {"GOSSIP_SUSPICION_TIMEOUT": "300000", "GOSSIP_CLEANUP_TIMEOUT": "300000"}

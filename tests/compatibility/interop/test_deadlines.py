@@ -12,7 +12,7 @@ import pytest
 
 from gossipnode.client import Client
 from tests.support.network.ports import free_ports
-from tests.support.nodes.earlier_releases import RELEASE_0_2, checkout, run_from
+from tests.support.nodes.earlier_releases import checkout, run_from
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.shared_node import url
 from tests.support.waiting import eventually
@@ -33,7 +33,7 @@ def test_release_0_2_preserves_deadline_of_relayed_query_but_sets_none_on_own_qu
     tmp_path: Path,
 ) -> None:
     old, left, right = nodes = [NodeProcess(port, tmp_path / str(port)) for port in free_ports(3)]
-    run_from(old, checkout(tmp_path / "code", RELEASE_0_2))
+    run_from(old, checkout(tmp_path / "code", "0.2.0"))
     for node in left, right:
         # These two nodes advertise no URL, so they can communicate only through the old node.
         node.settings |= {"GOSSIP_BOOTSTRAP_PEERS": old.url, "GOSSIP_PUBLIC_URL": "none"}

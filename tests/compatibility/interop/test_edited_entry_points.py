@@ -7,19 +7,13 @@ import pytest
 from tests.support.child_process import ROOT
 from tests.support.clients.node_client import dialed
 from tests.support.network.ports import free_port
-from tests.support.nodes.earlier_releases import RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, checkout
+from tests.support.nodes.earlier_releases import checkout, releases_since
 from tests.support.nodes.node_process import SERVERS, NodeProcess, started
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
-RELEASES = {
-    "0.7.0": RELEASE_0_7,
-    "0.8.0": RELEASE_0_8,
-    "0.9.0": RELEASE_0_9,
-    "0.10.0": "1ec30163",
-    "0.11.0": "98d366e0",
-}
+RELEASES = releases_since("0.7.0")
 """The releases whose manual invites owners to edit the project."""
 KEPT_FILES = (
     "manage.py",
@@ -33,7 +27,7 @@ urlpatterns.insert(0, path("own/", lambda request: JsonResponse({"own": True})))
 
 @pytest.mark.parametrize("release", RELEASES)
 def test_node_runs_with_project_files_of_earlier_release(release, tmp_path):
-    old = checkout(tmp_path / "old", RELEASES[release])
+    old = checkout(tmp_path / "old", release)
     project = tmp_path / "project"
     shutil.copytree(
         ROOT / "gossipnode", project / "gossipnode", ignore=shutil.ignore_patterns("__pycache__")

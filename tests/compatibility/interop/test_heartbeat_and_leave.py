@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 
 from tests.support.network.ports import free_ports
-from tests.support.nodes import earlier_releases
+from tests.support.nodes.earlier_releases import checkout, releases_since, run_from
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
-RELEASES = ["FORMAT_2", *(f"RELEASE_0_{minor}" for minor in range(2, 9))]
+RELEASES = releases_since("0.1.0-format-2")
 
 
 @pytest.mark.parametrize("release", RELEASES)
@@ -26,9 +26,7 @@ def test_earlier_release_relays_member_details_and_leave_between_upgraded_nodes(
     # The checks of Django 6.1 open the database before the oldest releases have created it.
     old.data_dir.mkdir(mode=0o700, exist_ok=True)
     (old.data_dir / "gossip.sqlite3").touch()
-    earlier_releases.run_from(
-        old, earlier_releases.checkout(tmp_path / "code", getattr(earlier_releases, release))
-    )
+    run_from(old, checkout(tmp_path / "code", release))
     # The two current nodes can't connect to each other, so the old node has to relay their
     # membership entries.
     settings = {

@@ -1,8 +1,11 @@
-"""Listings among tombstones, when a web process and its worker run different releases."""
+"""Listings among tombstones, when a web process and its worker run different releases.
+
+A worker of release 0.9.0 sends every tombstone in a listing to the web process.
+"""
 
 import pytest
 
-from tests.support.nodes.earlier_releases import RELEASE_0_9, checkout, run_from
+from tests.support.nodes.earlier_releases import checkout, run_from
 from tests.support.nodes.multi_process_node import ScaledNode
 
 pytestmark = pytest.mark.full
@@ -12,7 +15,7 @@ pytestmark = pytest.mark.full
 def test_listings_come_from_worker_if_web_process_or_worker_runs_release_0_9(tmp_path, old):
     node = ScaledNode(tmp_path / "node", web=1, workers=1)
     for process in node.web if old == "web" else node.workers:
-        run_from(process, checkout(tmp_path / "old", RELEASE_0_9))
+        run_from(process, checkout(tmp_path / "old", "0.9.0"))
     with node:
         [client] = node.clients
         for key in ("jobs/a", "jobs/b", "jobs/c"):

@@ -1,11 +1,14 @@
-"""During an upgrade, a node's web process and its worker may run different releases."""
+"""During an upgrade, a node's web process and its worker may run different releases.
+
+Release 0.8.0 ignores the delete of a missing key.
+"""
 
 from pathlib import Path
 
 import pytest
 
 from tests.support.clients.node_client import batch_delete
-from tests.support.nodes.earlier_releases import RELEASE_0_8, checkout, run_from
+from tests.support.nodes.earlier_releases import checkout, run_from
 from tests.support.nodes.multi_process_node import ScaledNode
 
 pytestmark = pytest.mark.full
@@ -17,7 +20,7 @@ def test_delete_responses_are_unchanged_if_web_process_or_worker_runs_release_0_
 ) -> None:
     node = ScaledNode(tmp_path / "node", web=1, workers=1)
     for process in {"web": node.web, "worker": node.workers, "neither": []}[old]:
-        run_from(process, checkout(tmp_path / "old", RELEASE_0_8))
+        run_from(process, checkout(tmp_path / "old", "0.8.0"))
     with node:
         [client] = node.clients
         # The second request for each key finds any tombstone that the first one wrote.

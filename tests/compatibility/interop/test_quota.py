@@ -8,7 +8,7 @@ import pytest
 
 from gossipnode.client import Client, StateFull, Write
 from tests.support.nodes.cluster import Cluster
-from tests.support.nodes.earlier_releases import RELEASE_0_2, checkout, run_from
+from tests.support.nodes.earlier_releases import checkout, run_from
 from tests.support.nodes.node_process import NodeProcess
 
 pytestmark = pytest.mark.full
@@ -29,7 +29,7 @@ def test_data_at_quota_replicates_fully_between_releases_and_after_upgrade(
 ) -> None:
     cluster = Cluster(tmp_path, 2, settings={"GOSSIP_MAX_STATE_BYTES": "400000"})
     old, new = cluster
-    run_from(old, checkout(tmp_path / "released", RELEASE_0_2))
+    run_from(old, checkout(tmp_path / "released", "0.2.0"))
     with cluster:
         written = fill(old if filled_by == "old" else new, value)
         assert len(cluster.wait_equal()) == written > 0

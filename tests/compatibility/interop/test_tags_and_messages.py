@@ -17,7 +17,7 @@ from tests.compatibility.interop.double.double import Double
 from tests.compatibility.interop.double.settings import Settings
 from tests.compatibility.interop.mixed import active, running, soon
 from tests.support.network.ports import free_ports
-from tests.support.nodes.earlier_releases import FORMAT_2, checkout, run_from
+from tests.support.nodes.earlier_releases import checkout, run_from
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
@@ -83,7 +83,7 @@ async def mixed(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Mixed
     # release has created it.
     old.data_dir.mkdir(mode=0o700)
     (old.data_dir / "gossip.sqlite3").touch()
-    run_from(old, checkout(directory / "code", FORMAT_2))
+    run_from(old, checkout(directory / "code", "0.1.0-format-2"))
     for node in (left, right, bridge):
         node.settings["GOSSIP_BOOTSTRAP_PEERS"] = old.url
     left.settings |= {"GOSSIP_PUBLIC_URL": "none", "GOSSIP_TAGS": "role=signer"}

@@ -8,7 +8,7 @@ import pytest
 from tests.compatibility.interop.upgrade_traffic import UpgradeTraffic
 from tests.support.network.ports import free_ports
 from tests.support.nodes.earlier_releases import (
-    EARLIER_RELEASES,
+    NEWEST_RELEASE,
     checkout,
     create_database_file,
     run_from,
@@ -18,14 +18,15 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
+RELEASES = ["0.1.0", "0.1.0-format-2", "0.2.0", "0.3.0", "0.8.0", NEWEST_RELEASE]
 PUBLIC, HIDDEN = 3, 2
 LISTED = 10.0
 """The most seconds allowed between a node becoming ready and all nodes listing each other."""
 
 
-@pytest.fixture(scope="module", params=["0.1.0", "0.1.0-format-2", "0.2.0", "0.3.0", "0.8.0"])
+@pytest.fixture(scope="module", params=RELEASES)
 def old(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Path:
-    return checkout(tmp_path_factory.mktemp("released") / "code", EARLIER_RELEASES[request.param])
+    return checkout(tmp_path_factory.mktemp("released") / "code", request.param)
 
 
 @pytest.fixture

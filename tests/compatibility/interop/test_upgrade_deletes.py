@@ -10,13 +10,7 @@ import pytest
 from tests.support.clients.background_writes import Traffic
 from tests.support.network.ports import free_ports
 from tests.support.nodes.cluster import Cluster
-from tests.support.nodes.earlier_releases import (
-    RELEASE_0_2,
-    RELEASE_0_3,
-    checkout,
-    create_database_file,
-    run_from,
-)
+from tests.support.nodes.earlier_releases import checkout, create_database_file, run_from
 from tests.support.nodes.faketime import LIBRARY, Clock
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.prefilled_database import fill
@@ -33,7 +27,8 @@ LEASES = dict.fromkeys(f"lease/{number}" for number in range(1_500))
 """More deletes than a node with this quota keeps tombstones for after their grace period."""
 ROUNDS = 10
 """How many gossip rounds must pass without a download before the cluster counts as idle."""
-CODE = {"0.2.0": RELEASE_0_2, "0.3.0": RELEASE_0_3}
+RELEASES = ("0.2.0", "0.3.0")
+"""The earlier releases. In 0.3.0, a node that was offline for long doesn't replicate old keys."""
 CONFIG = {f"config/{number}": number for number in range(60)}
 READINGS = {f"reading/{number}": number for number in range(25)}
 REVOKED = {f"revoked/{number}": number for number in range(25)}
@@ -100,7 +95,7 @@ class Site:
 @pytest.fixture(scope="module")
 def code(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path | None]:
     directory = tmp_path_factory.mktemp("released")
-    return {"present": None} | {name: checkout(directory / name, CODE[name]) for name in CODE}
+    return {"present": None} | {name: checkout(directory / name, name) for name in RELEASES}
 
 
 @pytest.fixture
@@ -208,7 +203,7 @@ def test_upgrade_replicates_keys_that_release_0_3_withheld_after_a_week_offline(
     assert_named(edge, withheld)
 
 
-@pytest.mark.parametrize("old", CODE)
+@pytest.mark.parametrize("old", RELEASES)
 def test_upgrading_long_offline_node_replicates_its_keys_without_reviving_deleted_ones(
     site: Site, old: str
 ) -> None:
@@ -228,7 +223,7 @@ def test_upgraded_node_replicates_all_keys_to_release_0_3_peers_after_a_week_off
     assert_none_withheld(site)
 
 
-@pytest.mark.parametrize("old", CODE)
+@pytest.mark.parametrize("old", RELEASES)
 def test_delete_reaches_node_of_earlier_release_even_after_tombstone_is_discarded(
     site: Site, old: str
 ) -> None:
@@ -242,7 +237,7 @@ def test_delete_reaches_node_of_earlier_release_even_after_tombstone_is_discarde
     assert_none_withheld(site)
 
 
-@pytest.mark.parametrize("old", CODE)
+@pytest.mark.parametrize("old", RELEASES)
 def test_discarding_old_tombstones_in_mixed_release_cluster_loses_no_live_values(
     site: Site, old: str
 ) -> None:

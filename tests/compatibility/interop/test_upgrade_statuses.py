@@ -8,7 +8,6 @@ import pytest
 from tests.support.nodes.cluster import Cluster
 from tests.support.nodes.earlier_releases import (
     EARLIER_RELEASES,
-    REVISION,
     checkout,
     create_database_file,
     run_from,
@@ -23,10 +22,10 @@ pytestmark = pytest.mark.full
 def cluster(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """One node of an earlier release, followed by two current nodes."""
     cluster = Cluster(tmp_path, 3)
-    cluster.has_legacy_node = EARLIER_RELEASES[request.param] == REVISION
+    cluster.has_legacy_node = request.param == "0.1.0"
     old = cluster.nodes[0]
     create_database_file(old)
-    run_from(old, checkout(tmp_path / "released", EARLIER_RELEASES[request.param]))
+    run_from(old, checkout(tmp_path / "released", request.param))
     with cluster:
         yield cluster
 

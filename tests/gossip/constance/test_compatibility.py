@@ -5,8 +5,6 @@ import pytest
 from tests.support.nodes import earlier_releases
 from tests.support.sites.temporary_projects import Project
 
-RELEASE_0_9 = "01b7541b"
-"""Version 0.9.0, which escapes every non-ASCII character in a setting."""
 SETTINGS = """
 INSTALLED_APPS += ["constance"]
 CONSTANCE_BACKEND = "gossip.constance.GossipBackend"
@@ -54,7 +52,8 @@ def test_generated_operations_give_same_results_as_database_backend(site):
     ("old_step", "new_step"), [(WRITE, READ), (READ, WRITE)], ids=["old", "new"]
 )
 def test_values_written_by_one_release_are_read_by_other(site, tmp_path, old_step, new_step):
-    old = earlier_releases.checkout(tmp_path / "old", RELEASE_0_9)
+    # Release 0.9.0 escapes every non-ASCII character in a setting.
+    old = earlier_releases.checkout(tmp_path / "old", "0.9.0")
     for step in WRITE, READ:
         prefix = "" if step is new_step else f"import sys; sys.path.insert(0, {str(old)!r})"
         code, output = site.python("-c", prefix + GENERATE + step)

@@ -77,9 +77,7 @@ def test_dry_run_gives_same_result_on_release_0_3_and_current_node(
 ):
     settings = strict.settings | {"GOSSIP_ADMISSION": admission}
     old, new = (NodeProcess(free_port(), tmp_path / name, settings=settings) for name in "ab")
-    earlier_releases.run_from(
-        old, earlier_releases.checkout(tmp_path / "code", earlier_releases.RELEASE_0_3)
-    )
+    earlier_releases.run_from(old, earlier_releases.checkout(tmp_path / "code", "0.3.0"))
     with old, new:
         for how in ([], ["--restore"]):
             asked = ("import", "-", "--dry-run", *how, "--url")

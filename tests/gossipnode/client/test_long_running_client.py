@@ -241,7 +241,7 @@ print(sys.modules["gossipnode"].__file__)
 
 @pytest.mark.parametrize("old", ["client", "node"])
 def test_client_and_node_are_compatible_with_release_0_2(tmp_path: Path, old: str) -> None:
-    code = earlier_releases.checkout(tmp_path / "code", earlier_releases.RELEASE_0_2)
+    code = earlier_releases.checkout(tmp_path / "code", "0.2.0")
     node = NodeProcess(free_port(), tmp_path / "node")
     earlier_releases.run_from(node, code if old == "node" else None)
     source = code if old == "client" else ROOT
@@ -253,7 +253,7 @@ def test_client_and_node_are_compatible_with_release_0_2(tmp_path: Path, old: st
 
 
 def test_listener_fails_back_to_restarted_node_of_release_0_2(tmp_path: Path) -> None:
-    code = earlier_releases.checkout(tmp_path / "code", earlier_releases.RELEASE_0_2)
+    code = earlier_releases.checkout(tmp_path / "code", "0.2.0")
     cluster = Cluster(tmp_path, 2)
     own, other = cluster
     earlier_releases.run_from(own, code)

@@ -14,7 +14,7 @@ from tests.integration.management_commands import WITHOUT_PRIVILEGE, manage
 from tests.support.child_process import running_process
 from tests.support.network.ports import free_port
 from tests.support.nodes.cluster import Cluster
-from tests.support.nodes.earlier_releases import RELEASE_0_11, checkout, run_from
+from tests.support.nodes.earlier_releases import checkout, run_from
 from tests.support.nodes.node_process import NodeProcess, migrated
 from tests.support.waiting import eventually
 
@@ -102,7 +102,7 @@ def test_read_only_backup_without_checksums_can_be_served_exported_and_imported(
         return output
 
     backup = tmp_path / "backup"
-    run_from(node, checkout(tmp_path / "old", RELEASE_0_11))
+    run_from(node, checkout(tmp_path / "old", "0.11.0"))
     with node:
         node.client.set("k", "then")
         gossip(node.data_dir, "backup", str(backup), prefix=node.prefix)

@@ -15,7 +15,7 @@ from tests.support.clients.node_client import Client
 from tests.support.marks import mostly_full
 from tests.support.network.ports import free_port
 from tests.support.nodes.cluster import Cluster
-from tests.support.nodes.earlier_releases import RELEASE_0_2, RELEASE_0_3, checkout, run_from
+from tests.support.nodes.earlier_releases import checkout, run_from
 from tests.support.nodes.multi_process_node import ScaledNode
 from tests.support.nodes.node_process import SERVERS, Launch, NodeProcess
 from tests.support.waiting import eventually
@@ -79,9 +79,12 @@ def change_key(cluster: Cluster, old: str, new: str) -> None:
 
 
 RELEASES = pytest.mark.parametrize(
-    ("revision", "to_old"), [(RELEASE_0_2, "none"), (RELEASE_0_3, "keys")], ids=["0.2.0", "0.3.0"]
+    ("release", "to_old"), [("0.2.0", "none"), ("0.3.0", "keys")], ids=["0.2.0", "0.3.0"]
 )
-"""Runs a test with each earlier release. `to_old` is the expected encryption of its connections."""
+"""Runs a test with two earlier releases. `to_old` is the expected encryption of their connections.
+
+Release 0.2.0 supports cluster keys, but doesn't encrypt connections.
+"""
 
 
 def begin_with(code: Path, nodes: Iterable[NodeProcess]) -> None:
@@ -98,7 +101,7 @@ def begin_with(code: Path, nodes: Iterable[NodeProcess]) -> None:
 @RELEASES
 @pytest.mark.parametrize("old_dials", [True, False], ids=["dials", "is dialed"])
 def test_current_and_earlier_releases_authenticate_each_other_whichever_connects_first(
-    tmp_path: Path, revision: str, to_old: str, old_dials: bool
+    tmp_path: Path, release: str, to_old: str, old_dials: bool
 ) -> None:
     cluster = Cluster(tmp_path, 4, settings=SETTINGS)
     give(cluster, KEY)
@@ -109,7 +112,7 @@ def test_current_and_earlier_releases_authenticate_each_other_whichever_connects
     for node in dialers:
         node.settings["GOSSIP_PUBLIC_URL"] = "none"
     old, new = (dialers, acceptors) if old_dials else (acceptors, dialers)
-    begin_with(checkout(tmp_path / "code", revision), old)
+    begin_with(checkout(tmp_path / "code", release), old)
     with Cluster.of(acceptors), ExitStack() as stack:
         assert acceptors[0].client.post("before", 0).status == 201
         for node in dialers:
@@ -138,11 +141,11 @@ def proven_links(client: Client, node_ids: set[str]) -> list[str]:
 @pytest.mark.full
 @RELEASES
 def test_cluster_key_rotates_during_and_after_rolling_upgrade(
-    tmp_path: Path, revision: str, to_old: str
+    tmp_path: Path, release: str, to_old: str
 ) -> None:
     cluster = Cluster(tmp_path, 3, settings=SETTINGS)
     give(cluster, KEY)
-    begin_with(checkout(tmp_path / "code", revision), cluster)
+    begin_with(checkout(tmp_path / "code", release), cluster)
     first, second, third = cluster
     with cluster:
         with Traffic(cluster.clients) as traffic:

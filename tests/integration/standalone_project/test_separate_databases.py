@@ -15,7 +15,7 @@ from tests.support.child_process import ROOT, run_command
 from tests.support.clients.admin_browser import Browser
 from tests.support.docs.manual import commands, python_files, text_of
 from tests.support.network.ports import free_port
-from tests.support.nodes.earlier_releases import RELEASE_0_7, checkout
+from tests.support.nodes.earlier_releases import checkout
 from tests.support.nodes.node_process import Launch, NodeProcess
 from tests.support.servers.hanging_postgres import hanging
 from tests.support.servers.postgres import postgres
@@ -76,9 +76,10 @@ def type_in(shop, command):
 def of_0_7(directory, settings="", **variables):
     """Return a shop whose data was created by release 0.7.0, and which now runs the current code.
 
-    The shop keeps its settings, URLs and ASGI module from 0.7.0, as a user's project would.
+    The shop keeps its settings, URLs and ASGI module from 0.7.0, as a user's project would. That
+    release stores the tables of the user's own apps in the node's database.
     """
-    old = checkout(directory / "old", RELEASE_0_7)
+    old = checkout(directory / "old", "0.7.0")
     shop = Shop(directory / "shop", settings, source=old, **variables)
     shop.warm = False
     filled(shop).settings["PYTHONPATH"] = str(ROOT)

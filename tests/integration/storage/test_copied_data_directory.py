@@ -8,7 +8,7 @@ import pytest
 from tests.support.child_process import BackgroundProcess
 from tests.support.clients.raw_sockets import listens
 from tests.support.network.ports import free_port
-from tests.support.nodes.earlier_releases import RELEASE_0_4, checkout, run_from
+from tests.support.nodes.earlier_releases import checkout, run_from
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.servers.postgres import Postgres
 from tests.support.sites.temporary_projects import SITE, Project
@@ -41,7 +41,8 @@ def test_changing_cluster_name_or_node_id_keeps_data_but_forgets_members(
 
 @pytest.mark.full
 def test_members_survive_upgrade_from_and_downgrade_to_0_4(tmp_path: Path) -> None:
-    old, named = checkout(tmp_path / "code", RELEASE_0_4), {"GOSSIP_CLUSTER": "production"}
+    # Release 0.4.0 doesn't store the name of its cluster.
+    old, named = checkout(tmp_path / "code", "0.4.0"), {"GOSSIP_CLUSTER": "production"}
     with NodeProcess(free_port(), tmp_path / "first", settings=named) as first:
         first.client.set("k", 1)
         joins = {"GOSSIP_BOOTSTRAP_PEERS": first.url}

@@ -12,7 +12,7 @@ import pytest
 from tests.support import system
 from tests.support.child_process import run_command
 from tests.support.network.ports import free_port
-from tests.support.nodes.earlier_releases import RELEASE_0_11, checkout
+from tests.support.nodes.earlier_releases import checkout
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.servers.postgres import Postgres
 from tests.support.waiting import eventually
@@ -136,7 +136,8 @@ def test_start_on_full_disk_says_that_disk_is_full(disk: Path, on_sqlite: NodePr
 def test_upgrade_needs_only_one_free_megabyte(
     request: pytest.FixtureRequest, disk: Path, tmp_path: Path, database: str
 ) -> None:
-    node, old = request.getfixturevalue(database), checkout(tmp_path / "old", RELEASE_0_11)
+    # Release 0.11.0 is the last one that stores rows without a checksum.
+    node, old = request.getfixturevalue(database), checkout(tmp_path / "old", "0.11.0")
 
     def manage(*words: str, **options) -> None:
         run_command([node.python, "manage.py", *words], env=node.environment(), **options)

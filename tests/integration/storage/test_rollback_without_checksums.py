@@ -4,7 +4,7 @@ import pytest
 
 from tests.support.child_process import run_command
 from tests.support.network.ports import free_port
-from tests.support.nodes.earlier_releases import RELEASE_0_11, checkout, run_from
+from tests.support.nodes.earlier_releases import checkout, run_from
 from tests.support.nodes.node_process import NodeProcess
 
 pytestmark = pytest.mark.full
@@ -22,7 +22,7 @@ print(services.get("changed").data, services.get("even"), EntryRow.objects.get(k
 def test_upgrade_rollback_and_second_upgrade_lose_nothing(request, tmp_path, database):
     node, old = (
         NodeProcess(free_port(), tmp_path / "data"),
-        checkout(tmp_path / "old", RELEASE_0_11),
+        checkout(tmp_path / "old", "0.11.0"),
     )
     if database == "postgres":
         server = request.getfixturevalue("postgres_server")

@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import AsyncExitStack
+from unittest.mock import Mock
 
 import pytest
 from structlog.testing import capture_logs
@@ -79,12 +80,16 @@ async def following(tmp_path, monkeypatch):
         yield follow
 
 
-async def test_difference_is_reported_until_file_is_corrected(reports, following, tmp_path):
+async def test_difference_is_reported_until_file_is_corrected(
+    reports, following, tmp_path, monkeypatch
+):
+    differing = Mock(wraps=settings_check.differing)
+    monkeypatch.setattr(settings_check, "differing", differing)
     with capture_logs() as logs:
         following()
         await until(lambda: reports and reports[0]())
         assert "differ in GOSSIP_MEMBERS_FILE" in reports[0]()[0]
-        await until(lambda: len(logs) >= 2)
+        await until(lambda: differing.call_count >= 4)
         (tmp_path / "web").write_text("worker\n")
         await until(lambda: reports[0]() == ())
     # Each of the two processes logs the difference once.

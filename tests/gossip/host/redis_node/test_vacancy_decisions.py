@@ -2,6 +2,7 @@
 
 import asyncio
 from dataclasses import replace
+from time import monotonic
 from types import SimpleNamespace
 
 import msgspec
@@ -54,11 +55,11 @@ async def test_announced_worker_prevents_vacancy_before_it_has_lease(settings, r
 async def test_renewed_lease_prevents_vacancy(settings, redis):
     await redis.set("{gossip}:lease", "worker", ex=1_000)
     confirming = asyncio.create_task(Vacancy(settings, redis, own_redis=False).confirm())
-    seconds = 1_000
-    async with asyncio.timeout(DEADLINE):
-        while not confirming.done():
-            seconds += 1_000
-            await redis.expire("{gossip}:lease", seconds)
+    seconds, deadline = 1_000, monotonic() + DEADLINE
+    while not confirming.done():
+        assert monotonic() < deadline
+        seconds += 1_000
+        await redis.expire("{gossip}:lease", seconds)
     assert not confirming.result()
 
 

@@ -1,0 +1,29 @@
+"""A signature doesn't count towards the quota, so only a well-formed one may be kept."""
+
+import pytest
+
+from gossip.core.limits import Limits
+from gossip.core.replica.entries import SIGNATURE
+from gossip.core.wire.decoding import decode_entry
+from gossip.core.wire.fields import to_json
+
+
+def decoded(signature):
+    text = to_json({"key": "k", "version": 1, "value": 1, "signature": signature})
+    return decode_entry(text, Limits())
+
+
+@pytest.mark.parametrize("count", [1, 2])
+def test_entry_keeps_one_or_two_signatures(count):
+    assert decoded("A" * SIGNATURE * count).signature == "A" * SIGNATURE * count
+
+
+@pytest.mark.parametrize(
+    "signature",
+    ["A" * (SIGNATURE - 1), "A" * (SIGNATURE + 1), "A" * SIGNATURE * 3, "!" * SIGNATURE, 5],
+    ids=["short", "long", "three", "not base64", "number"],
+)
+def test_malformed_signature_is_dropped_from_entry(signature):
+    entry = decoded(signature)
+    assert entry.signature is None
+    assert entry.value == b"1"

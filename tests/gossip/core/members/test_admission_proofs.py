@@ -19,7 +19,7 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.fields import to_json
 from gossip.core.wire.messages import Challenge, Greeting, Proof
 from tests.support.core.core_handshake import KEY, LINK, OTHER_KEY, EarlierDialer, rules
-from tests.support.core.core_harness import ME, Subject, closed, kinds, sent
+from tests.support.core.core_harness import ME, Subject, closed, kinds, notices, sent
 from tests.support.core.frames import (
     WALL,
     endpoint,
@@ -79,8 +79,8 @@ def frames_of(effects):
 
 def assert_refused(effects, reason, link=LINK):
     assert closed(effects) == {link: CloseCode.NOT_ADMITTED}
-    notices = [effect for effect in effects if isinstance(effect, Notice)]
-    [detail] = [notice.detail for notice in notices if notice.kind is NoticeKind.NOT_ADMITTED]
+    logged = [effect for effect in effects if isinstance(effect, Notice)]
+    [detail] = [notice.detail for notice in logged if notice.kind is NoticeKind.NOT_ADMITTED]
     assert detail.partition(" because ")[2] == reason
 
 
@@ -308,6 +308,49 @@ def test_challenge_is_ignored_while_proof_is_due(direction):
     assert peer.subject.refused == {"admission": 1}
     peer.prove("valid")
     assert_has_access(peer)
+
+
+@pytest.mark.parametrize(("loopback", "urls"), [(True, ["ws://localhost:3001/ws"]), (False, [])])
+def test_challenge_includes_localhost_url_only_for_peer_on_same_machine(loopback, urls):
+    subject = Subject(admission=rules(), gossip_endpoint="ws://localhost:3001/ws")
+    subject.accept(LINK, loopback=loopback)
+    [challenge] = sent(subject.receive(LINK, legacy_join(PEER, nonce="again-1")))
+    assert challenge["data"].get("urls", []) == urls
+
+
+def test_second_challenge_is_refused_if_peer_joined_with_other_id():
+    peer = Peer(node(RULES["accept"]), "outgoing")
+    peer.prove("empty")
+    peer.send(join("other"))
+    effects = peer.send(peer.handshake.challenge)
+    assert_refused(effects, rejections.OTHER_CHALLENGER)
+    assert frames_of(effects) == []
+
+
+def test_key_rotation_sends_only_one_challenge_until_peer_answers():
+    peer = Peer(node(rules(Admission.REQUIRE, KEY, OTHER_KEY)), "incoming")
+    peer.prove("valid")
+    peer.send(join(PEER, cluster_keys=(OTHER_KEY.name, KEY.name)))
+    assert kinds(peer.subject.wait(4.0)).count("challenge") == 1
+
+
+@pytest.mark.parametrize(("code", "logged"), [(CloseCode.NOT_ADMITTED, True), (None, False)])
+def test_close_during_handshake_is_logged_only_if_peer_refused_node(code, logged):
+    effects = Peer(node(rules()), "incoming").subject.lose(LINK, code)
+    assert ((NoticeKind.NOT_ADMITTED, PEER) in notices(effects)) is logged
+
+
+def test_refusal_is_counted_once_when_peer_echoes_close_code():
+    peer = Peer(node(rules()), "incoming")
+    peer.prove("wrong secret")
+    peer.subject.lose(LINK, CloseCode.NOT_ADMITTED)
+    assert peer.subject.refused == {"admission": 1}
+
+
+def test_handshake_is_discarded_when_connection_closes():
+    subject = Peer(node(rules()), "incoming").subject
+    subject.lose(LINK)
+    assert subject.node._admission._handshakes == {}
 
 
 # Joins

@@ -1,0 +1,64 @@
+"""The permissions of the Node, Members and History pages, which nobody may edit."""
+
+import pytest
+from django.contrib.auth.models import Permission, User
+from django.test import Client
+
+from gossip.core.errors import Unavailable
+from gossip.stores.rows import upsert_peers
+from tests.support.fakes.fake_node import ME
+
+pytestmark = pytest.mark.django_db
+
+MEMBERS = "/admin/gossip/peerrow/"
+FORGET = f"{MEMBERS}now/members/forget/"
+
+
+def staff(*permissions):
+    """Return a client that is logged in as a staff user with only these permissions."""
+    user = User.objects.create(username="staff", is_staff=True)
+    user.user_permissions.set(Permission.objects.filter(codename__in=permissions))
+    client = Client(headers={"host": "localhost"})
+    client.force_login(user)
+    return client
+
+
+@pytest.mark.parametrize("view", ["add", "0xa/change", "0xa/delete"])
+def test_superuser_cannot_add_change_or_delete_member(client, fake, view):
+    fake.know("0xa")
+    assert client.post(f"{MEMBERS}{view}/", {"post": "yes"}).status_code == 403
+
+
+@pytest.mark.parametrize("model", ["peerrow", "historyrow"])
+def test_list_checks_permission_before_redirecting_outdated_url(fake, model):
+    assert staff().get(f"/admin/gossip/{model}/?page=2").status_code == 403
+
+
+@pytest.mark.parametrize("page", ["noderow/", "peerrow/0xa/change/"])
+def test_error_page_requires_view_permission(fake, page):
+    fake.unavailable = Unavailable("the worker doesn't respond")
+    assert staff().get(f"/admin/gossip/{page}").status_code == 403
+
+
+def test_stored_members_are_hidden_from_user_who_may_only_forget_members():
+    upsert_peers("default", [ME])
+    response = staff("delete_peerrow").get(MEMBERS)
+    assert response.status_code == 403
+    assert ME.node_id not in response.text
+
+
+def test_view_only_user_cannot_forget_member(fake):
+    fake.know("0xa", "lost")
+    assert staff("view_peerrow").post(FORGET, {"node_id": "0xa"}).status_code == 403
+    assert [view.node_id for view in fake.views] == ["0xa"]
+
+
+def test_view_only_user_sees_no_link_to_forget_members(fake):
+    fake.know("0xa", "lost")
+    page = staff("view_peerrow").get(MEMBERS).text
+    assert "0xa" in page
+    assert FORGET not in page
+
+
+def test_app_index_is_hidden_from_user_without_permissions(fake):
+    assert staff().get("/admin/gossip/").status_code == 404

@@ -1,10 +1,13 @@
 """The permissions of the Node, Members and History pages, which nobody may edit."""
 
 import pytest
+from django.contrib.admin import AdminSite
 from django.contrib.auth.models import Permission, User
 from django.test import Client
 
+from gossip.admin.members import MemberAdmin
 from gossip.core.errors import Unavailable
+from gossip.models import PeerRow
 from gossip.stores.rows import upsert_peers
 from tests.support.fakes.fake_node import ME
 
@@ -62,3 +65,20 @@ def test_view_only_user_sees_no_link_to_forget_members(fake):
 
 def test_app_index_is_hidden_from_user_without_permissions(fake):
     assert staff().get("/admin/gossip/").status_code == 404
+
+
+@pytest.mark.parametrize("may_view_node", [True, False])
+def test_health_warning_links_to_node_page_only_with_permission(fake, may_view_node):
+    fake.know("0xa", "lost")
+    fake.know("0xb")
+    fake.fall_behind()
+    client = staff("view_peerrow", *["view_noderow"] * may_view_node)
+    page = client.get(MEMBERS).text
+    assert "This node is " in page
+    assert ("What to do" in page) is may_view_node
+
+
+def test_module_permission_requires_permission_of_gossip_app(rf):
+    request = rf.get("/admin/")
+    request.user = User.objects.create(username="staff", is_staff=True)
+    assert not MemberAdmin(PeerRow, AdminSite()).has_module_permission(request)

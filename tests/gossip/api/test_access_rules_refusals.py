@@ -1,8 +1,10 @@
 """Refusals of the access checks that other checks normally hide, and the wording of refusals."""
 
+from dataclasses import replace
+
 import pytest
 
-from gossip.api.access_rules import AccessLevel
+from gossip.api.access_rules import AccessLevel, may_identify_user
 from gossip.api.permissions import RouteGuard
 from gossip.api.requests import bare_request
 from tests.support.clients.api_tokens import tokens
@@ -64,3 +66,60 @@ async def test_preflight_request_reaches_view_if_no_cors_origin_is_set(client):
     response = await client.options("/gossip/data/k", headers=headers)
     assert "PUT" in response.headers["Allow"]
     assert "Access-Control-Allow-Origin" not in response.headers
+
+
+async def test_refused_listener_is_told_that_listening_needs_write_access(configure, tokens):
+    response = await configure(**tokens).get("/gossip/messages")
+    assert response.status_code == 401
+    assert "Listening needs the right to write" in response.text
+
+
+@pytest.mark.parametrize(
+    ("headers", "expected"),
+    [
+        ({}, False),
+        ({"cookie": "other=1"}, True),
+        ({"authorization": "Bearer wrong"}, True),
+        ({"authorization": "Bearer api", "cookie": "other=1"}, False),
+        ({"authorization": "Bearer api", "cookie": "login=1"}, True),
+    ],
+)
+def test_request_may_identify_user_if_it_has_session_or_foreign_credentials(
+    settings, headers, expected
+):
+    settings.GOSSIP = replace(settings.GOSSIP, api_tokens=frozenset({"api"}))
+    settings.SESSION_COOKIE_NAME = "login"
+    assert may_identify_user(bare_request(scope("GET", b"/", headers=headers))) is expected
+
+
+@pytest.mark.parametrize(
+    ("host", "forwarded", "status"),
+    [
+        ("127.0.0.1", "node.example", 200),
+        ("127.0.0.1", "other.example", 400),
+        ("other.example", "node.example", 400),
+    ],
+)
+async def test_trusted_forwarded_host_and_host_must_both_be_allowed(
+    client, settings, host, forwarded, status
+):
+    settings.USE_X_FORWARDED_HOST = True
+    settings.ALLOWED_HOSTS = ["node.example"]
+    headers = {"Host": host, "X-Forwarded-Host": forwarded}
+    assert (await client.get("/gossip/data", headers=headers)).status_code == status
+
+
+async def test_forwarded_host_is_ignored_by_default(client, settings):
+    settings.ALLOWED_HOSTS = ["node.example"]
+    headers = {"Host": "127.0.0.1", "X-Forwarded-Host": "node.example"}
+    response = await client.get("/gossip/data", headers=headers)
+    assert response.status_code == 400
+    assert "'127.0.0.1' is not ours" in response.text
+
+
+async def test_embedded_node_ignores_allowed_hosts_of_site(client, settings):
+    settings.GOSSIP = replace(settings.GOSSIP, embedded=True)
+    settings.ALLOWED_HOSTS = ["site.example"]
+    response = await client.get("/gossip/data", headers={"Host": "site.example"})
+    assert response.status_code == 400
+    assert "GOSSIP_ALLOWED_HOSTS" in response.text

@@ -59,3 +59,11 @@ async def test_nested_dictionaries_are_accepted_up_to_depth_limit(fake):
     await services.aset("k", value)
     with pytest.raises(EntryFault, match="Flatten it"):
         await services.aset("k", {"a": value})
+
+
+async def test_subclass_of_number_type_is_refused(fake):
+    class Price(float):
+        pass
+
+    with pytest.raises(EntryFault, match="subclass of a number type"):
+        await services.aset("k", Price(1.5))

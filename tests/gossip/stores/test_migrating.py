@@ -62,7 +62,7 @@ def test_file_that_is_not_sqlite_database_is_rejected(empty: str, file: Path) ->
 def test_a_database_locked_by_another_program_is_refused(empty: str, file: Path) -> None:
     with (
         locked(file),
-        pytest.raises(ConfigurationError, match=r"gossip\.sqlite3 cannot be used: .*locked"),
+        pytest.raises(ConfigurationError, match=r"gossip\.sqlite3 is locked by another process"),
     ):
         prepare_database(alias=empty)
 

@@ -325,7 +325,7 @@ def _json(value: object) -> bytes:
             "The value contains a string that is not valid Unicode, because it has a lone"
             " surrogate. Remove that character, or encode the string, for example in Base64.",
         ) from None
-    except OverflowError:
+    except (OverflowError, ValueError):  # Python refuses to print over 4,300 digits.
         raise EntryFault(
             "value-json",
             "The value contains a number that is out of range for JSON. Store it as a string.",

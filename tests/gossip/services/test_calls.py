@@ -237,6 +237,7 @@ async def test_a_coroutine_in_another_event_loop_can_write(fake: FakeNode) -> No
         "\ud800",
         {"\udfff": 1},
         10**400,
+        pytest.param(10**5000, id="5000 digits"),
         msgspec.Raw(b"NaN"),
         msgspec.Raw(b""),
         nested(33),

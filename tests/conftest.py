@@ -42,6 +42,9 @@ NodeProcess.warm = True
 # many tests compare the whole log of a node that runs in this process.
 timers.HELD_UP = inf
 
+# Collect garbage less often. The suite creates many objects that are never freed.
+gc.set_threshold(50_000)
+
 # Always cache bytecode. Otherwise, every process that the tests start would recompile all modules.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
@@ -93,10 +96,12 @@ def pytest_report_header() -> str:
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Start the quick suite sooner, by not importing the files that have no quick tests."""
-    is_test_file = collection_path.match("test_*.py")
-    if is_test_file and _runs_quick_suite(config) and not is_quick_by_default(collection_path):
-        return "mark.quick" not in collection_path.read_text() or None
-    return None
+    if not (collection_path.match("test_*.py") and _runs_quick_suite(config)):
+        return None
+    text = collection_path.read_text()
+    if is_quick_by_default(collection_path):
+        return "\npytestmark = pytest.mark.slow\n" in text or None
+    return "mark.quick" not in text or None
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -121,7 +126,6 @@ def pytest_collection_finish() -> None:
     """Make garbage collection cheaper by freezing the collected tests, which are never freed."""
     gc.collect()
     gc.freeze()
-    gc.set_threshold(50_000)
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -7,6 +7,7 @@ from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually, until
 
 
+@pytest.mark.slow
 def test_expired_wait_shows_condition_last_result_and_log_of_node(tmp_path):
     with NodeProcess(free_port(), tmp_path / "node") as node:
         with pytest.raises(AssertionError) as raised:

@@ -51,6 +51,7 @@ def browse(client: Client, name: str, *texts: str) -> str:
     return page
 
 
+@pytest.mark.slow
 def test_dead_member_can_be_removed_in_custom_admin_site(
     client: Client, fake: FakeNode, name: str
 ) -> None:

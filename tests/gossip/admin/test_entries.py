@@ -55,6 +55,7 @@ def listed(client: Client, query: str = "") -> tuple[str, list[str]]:
     return answer.content.decode(), [query["sql"] for query in captured]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "query",
     ["", "?p=9", "?q=key/012", "?key__gt=key/01100", "?o=-1", "?o=3", "?o=-4.1", "?q=nothing"],
@@ -74,6 +75,7 @@ def test_entry_list_runs_few_queries_and_no_full_table_scan(client: Client, quer
             assert "SEARCH" in plan, sql
 
 
+@pytest.mark.slow
 def test_entry_list_is_limited_to_max_rows(client: Client) -> None:
     page, queries = listed(client)
     assert f"{MAX_ROWS} entries" in page
@@ -81,6 +83,7 @@ def test_entry_list_is_limited_to_max_rows(client: Client) -> None:
     assert client.get(LIST + "?p=11").status_code == 302
 
 
+@pytest.mark.slow
 def test_last_page_of_truncated_entry_list_links_to_remaining_keys(client: Client) -> None:
     page, _ = listed(client, "?q=key/&p=10")
     assert "?key__gt=key%2F00999&amp;q=key%2F" in page
@@ -90,6 +93,7 @@ def test_last_page_of_truncated_entry_list_links_to_remaining_keys(client: Clien
     assert "<em>deleted" not in page
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("query", ["?p=9", "?q=deleted", "?o=-1&p=10"])
 def test_link_to_remaining_keys_appears_only_at_end_of_truncated_ascending_list(
     client: Client, query: str
@@ -120,6 +124,7 @@ def keys_of(client: Client, query: str) -> list[str]:
     return re.findall(r'name="_selected_action" value="([^"]*)"', listed(client, query)[0])
 
 
+@pytest.mark.slow
 def test_search_ignores_case_and_decodes_unicode_escapes(client: Client) -> None:
     keys = ["STRASSE/Ü", "Straße/ü\n", "strasse/u"]
     upsert_entries("default", [Entry(key, 1, b"1") for key in keys])
@@ -137,6 +142,7 @@ def test_search_with_too_many_case_variants_warns_and_is_case_sensitive(
     assert keys_of(client, "?q=aB") == ["aB"]
 
 
+@pytest.mark.slow
 def test_filters_select_entries_by_state_age_and_writer(client: Client) -> None:
     now = int(time.time() * 1_000)
     NodeRow.objects.create(node_id="0xme", incarnation=1, clock_floor=1)
@@ -192,6 +198,7 @@ def test_list_shows_writer_ids_when_node_does_not_respond(client, fake):
     assert writers(client)[0] == "0xme"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "shown"), [("", "localhost:3001"), ("<b>web", "&lt;b&gt;web")])
 def test_header_includes_node_name_only_after_login(client, settings, name, shown):
     settings.GOSSIP = replace(settings.GOSSIP, node_name=name)
@@ -205,6 +212,7 @@ def test_list_truncates_long_values(client: Client) -> None:
     assert "1" * 79 + "…" in page
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "change", ["value = '\"wrong\"'", "value = CAST(x'ff' AS TEXT)", "timestamp = 'wrong'"]
 )
@@ -230,6 +238,7 @@ def test_list_escapes_html_in_keys_and_values(client: Client) -> None:
     assert "<b>bold" not in page
 
 
+@pytest.mark.slow
 def test_writes_report_error_when_no_node_is_running(client: Client) -> None:
     answer = open_form(client, LIST + "add/").fill(key="k", value="1").submit()
     assert "Nothing was changed: no node responds" in answer.content.decode()
@@ -276,12 +285,14 @@ def select(client, *keys, query=""):
     return form.check("_selected_action", *keys)
 
 
+@pytest.mark.slow
 def test_selected_entries_are_deleted(client: Client, deleted: list[str]) -> None:
     answer = read_form(select(client, "key/00001", "key/00002").submit()).submit()
     assert deleted == ["key/00001", "key/00002"]
     assert "2 entries were deleted" in answer.content.decode()
 
 
+@pytest.mark.slow
 def test_entry_pages_work_before_checksum_column_is_added(client: Client, fake) -> None:
     with connection.cursor() as cursor:
         cursor.execute("ALTER TABLE gossip_entry DROP COLUMN checksum")
@@ -299,6 +310,7 @@ def test_entry_pages_work_before_checksum_column_is_added(client: Client, fake) 
     assert "1 entry was deleted" in read_form(select(client, "key/00002").submit()).submit().text
 
 
+@pytest.mark.slow
 def test_bulk_delete_first_shows_confirmation_listing_selected_entries(
     client: Client, deleted: list[str]
 ) -> None:
@@ -311,12 +323,14 @@ def test_bulk_delete_first_shows_confirmation_listing_selected_entries(
     assert "are already deleted" in again
 
 
+@pytest.mark.slow
 def test_cancelling_deletion_returns_to_same_search_and_page(client):
     query = "?q=key%2F00&state=live&p=2"
     confirmation = select(client, "key/00100", query=query).submit()
     assert link(confirmation, "No, go back") == LIST + query
 
 
+@pytest.mark.slow
 def test_double_click_on_bulk_delete_reports_no_failure(client, fake):
     fake.hold(Entry("long", 1, b"1"))
     form = read_form(select(client, "long", query="?q=long").submit())
@@ -326,6 +340,7 @@ def test_double_click_on_bulk_delete_reports_no_failure(client, fake):
     assert read_form(page, having="q")["q"] == "long"
 
 
+@pytest.mark.slow
 def test_failed_bulk_delete_reports_key_at_which_deletion_stopped(client, fake):
     fake.refusal = WriteRefused("journal", "the disk is full")
     [error] = messages(read_form(select(client, "key/00001", "key/00002").submit()).submit())
@@ -333,6 +348,7 @@ def test_failed_bulk_delete_reports_key_at_which_deletion_stopped(client, fake):
     assert "the disk is full" in error
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("query", "shown"), [("", False), ("?q=k", True), ("?state=live", True)])
 def test_show_all_link_appears_only_with_search_or_filter(client, query, shown):
     assert (link(client.get(LIST + query), "Show all") is not None) == shown
@@ -344,6 +360,7 @@ def test_list_truncates_long_keys(client: Client) -> None:
     assert f'<span title="{"w" * 512}">{"w" * 100}…</span>' in page
 
 
+@pytest.mark.slow
 def test_admin_log_records_only_successful_deletions(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -359,6 +376,7 @@ def test_admin_log_records_only_successful_deletions(
     assert list(logged) == ["key/00001", "key/00003"]
 
 
+@pytest.mark.slow
 def test_bulk_delete_rejects_select_all_across_pages(client: Client, deleted: list[str]) -> None:
     answer = select(client, "key/00001").tamper(select_across="1").submit()
     assert deleted == []
@@ -375,6 +393,7 @@ def viewer() -> Client:
     return client
 
 
+@pytest.mark.slow
 def test_view_only_user_cannot_delete_entries(
     client: Client, viewer: Client, deleted: list[str]
 ) -> None:
@@ -386,6 +405,7 @@ def test_view_only_user_cannot_delete_entries(
     assert deleted == []
 
 
+@pytest.mark.slow
 def test_members_history_and_node_pages_require_model_permissions(viewer: Client) -> None:
     for path in "peerrow/", "peerrow/0xa/change/":
         assert viewer.get(f"/admin/gossip/{path}").status_code == 403
@@ -401,6 +421,7 @@ def test_members_history_and_node_pages_require_model_permissions(viewer: Client
     assert "/noderow/" not in index
 
 
+@pytest.mark.slow
 def test_wrong_password_from_logged_in_user_counts_towards_login_limit(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -438,12 +459,14 @@ def test_login_session_expires_after_12_hours(
         assert client.get(LIST).status_code == status
 
 
+@pytest.mark.slow
 def test_changing_secret_key_invalidates_login_sessions(client: Client, settings: Settings) -> None:
     assert client.get(LIST).status_code == 200
     settings.SECRET_KEY = "another" * 10
     assert client.get(LIST).status_code == 302
 
 
+@pytest.mark.slow
 def test_key_is_not_reported_missing_while_node_is_catching_up(client: Client) -> None:
     def page_of_missing_key() -> str:
         return client.get(f"{LIST}missing/change/", follow=True).content.decode()

@@ -58,6 +58,7 @@ def confirm(client, *keys):
     return client.post(LIST, fields, follow=True)
 
 
+@pytest.mark.slow
 def test_bulk_delete_removes_permitted_entry(client, deleted):
     assert "1 entry was deleted" in read_form(select(client, "shop/open")).submit().text
     assert deleted() == ["shop/open"]

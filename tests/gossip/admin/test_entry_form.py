@@ -59,6 +59,7 @@ def history():
     return [entry.get_change_message() for entry in LogEntry.objects.order_by("pk")]
 
 
+@pytest.mark.slow
 def test_added_entry_is_written_and_logged(client, fake):
     page = open_form(client, ADD).fill(key="k", value='"mine"').submit("Save")
     assert messages(page) == ["The entry “k” was added successfully."]
@@ -123,6 +124,7 @@ def test_form_submitted_without_version_overwrites_existing_value(client, store)
     assert stored() == b"1"
 
 
+@pytest.mark.slow
 def test_add_only_user_cannot_overwrite_existing_key_by_resubmitting_add_form(store):
     store(THEIRS)
     page = open_form(logged_in("add"), ADD).fill(key="k", value="1").submit()
@@ -176,6 +178,7 @@ def test_form_shows_string_as_json_if_it_is_one_line_or_has_carriage_returns(cli
     assert (form["value"], form.is_checked("as_text")) == (value, False)
 
 
+@pytest.mark.slow
 def test_json_is_indented_unless_result_is_too_long(client, store):
     store(Entry("k", 5, b"[1]"))
     assert open_form(client, CHANGE)["value"] == "[\n  1\n]"
@@ -184,6 +187,7 @@ def test_json_is_indented_unless_result_is_too_long(client, store):
     assert open_form(client, CHANGE)["value"] == deep
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("typed", "meant"),
     [
@@ -217,6 +221,7 @@ def test_deletion_is_described_in_history(client, store):
     assert (stored(), history()) == (None, ["Deleted."])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value", [b'{"a":[1,2]}', rb'"two\nlines"'])
 @pytest.mark.parametrize(
     ("button", "destination"),

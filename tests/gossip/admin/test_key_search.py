@@ -19,6 +19,7 @@ def store(keys: list[str]) -> None:
     upsert_entries("default", [Entry(key, 1 + place % 2, b"1") for place, key in enumerate(keys)])
 
 
+@pytest.mark.slow
 def test_prefix_search_is_case_insensitive_for_unicode_keys() -> None:
     store(KEYS)
     for prefix in (*LETTERS, "SS", "sss", "sst", "ßt", "ΣΣ", "i\u0307i", "x", ""):

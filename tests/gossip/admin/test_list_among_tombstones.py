@@ -10,7 +10,7 @@ from gossip.models import EntryRow
 from gossip.services import Unavailable
 from gossip.stores.rows import upsert_entries
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.slow, pytest.mark.django_db]
 
 LIST = "/admin/gossip/entryrow/"
 FAR_FUTURE = 4_000_000_000_000

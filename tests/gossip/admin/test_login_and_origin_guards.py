@@ -23,7 +23,7 @@ from gossip.project.routers import long_path
 from gossip.urls import admin_urls
 from tests.support.waiting import DEADLINE, until
 
-pytestmark = pytest.mark.django_db(transaction=True)
+pytestmark = [pytest.mark.slow, pytest.mark.django_db(transaction=True)]
 both_paths = pytest.mark.parametrize("root", ["/admin/", "/de/admin/"])
 
 with override_settings(USE_I18N=True):

@@ -64,6 +64,7 @@ def test_ipv6_network_counts_as_one_address():
     assert try_login(limit, "192.0.2.0") == 0
 
 
+@pytest.mark.slow
 def test_oldest_address_is_forgotten_when_table_is_full():
     limit = LoginLimit()
     attempts = [limit.count("first", "first") for _ in range(ATTEMPTS)]

@@ -11,7 +11,7 @@ from gossip.stores.rows import upsert_entries
 from tests.support.clients.forms import open_form
 from tests.support.docs.manual import python_files
 
-pytestmark = [pytest.mark.django_db, pytest.mark.urls(__name__)]
+pytestmark = [pytest.mark.slow, pytest.mark.django_db, pytest.mark.urls(__name__)]
 
 LIST = "/office/gossip/entryrow/"
 OUTSIDE = ["config/limit", "FLAGS/sale", "flags", "flags0"]

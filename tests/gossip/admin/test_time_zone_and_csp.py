@@ -14,7 +14,7 @@ from django.utils.module_loading import import_string
 from gossip.core.replica.entries import Entry
 from gossip.stores.rows import upsert_entries
 
-pytestmark = [pytest.mark.django_db, pytest.mark.urls(__name__)]
+pytestmark = [pytest.mark.slow, pytest.mark.django_db, pytest.mark.urls(__name__)]
 
 urlpatterns = [path("admin/", admin.site.urls)]
 

@@ -11,6 +11,8 @@ from tests.support.clients.error_bodies import error_body
 from tests.support.fakes.asgi import ask, scope
 from tests.support.fakes.fake_node import FakeNode
 
+pytestmark = pytest.mark.slow
+
 OF_THE_NODE = [
     "/gossip/peers",
     "/gossip/stats",

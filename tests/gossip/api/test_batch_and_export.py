@@ -34,6 +34,7 @@ def data(http: httpx.Client, prefix: str) -> Any:
     return http.get("/gossip/data", params={"prefix": prefix}).json()["data"]
 
 
+@pytest.mark.slow
 def test_batch_applies_writes_and_deletes_and_returns_results_in_order(http: httpx.Client) -> None:
     [old] = batch(http, {"key": "order/old", "value": 1}).json()["results"]
     answer = batch(

@@ -60,6 +60,7 @@ def test_cached_view_over_member_limit_is_rejected(plain: Any) -> None:
         parse(plain | {"members": plain["members"] * 20_001})
 
 
+@pytest.mark.slow
 async def test_corrupt_cached_view_is_rejected_or_renders_without_error(
     plain: Any, fake: FakeNode, client: httpx.AsyncClient
 ) -> None:

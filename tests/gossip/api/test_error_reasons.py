@@ -53,6 +53,7 @@ def test_manual_lists_every_reason_with_its_effect() -> None:
     assert {reason: effect for reason, (_, effect) in TABLE.items()} == EFFECTS
 
 
+@pytest.mark.slow
 def test_manual_lists_status_of_every_refusal_in_source() -> None:
     refusals = refusals_in_source()
     assert len(refusals) > 10

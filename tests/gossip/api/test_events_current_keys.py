@@ -65,6 +65,7 @@ async def test_no_change_during_the_listing_is_missed(
     assert follower.values == {entry.key: int(entry.value) for entry in held if entry.value}
 
 
+@pytest.mark.slow
 async def test_slow_client_finishes_initial_listing_despite_continuous_writes(
     fake: FakeNode,
 ) -> None:
@@ -167,6 +168,7 @@ async def test_event_stream_rejects_invalid_initial_listing_or_heartbeat_option_
     assert (await client.get(f"/gossip/events?{query}")).status_code == 400
 
 
+@pytest.mark.slow
 async def test_heartbeat_events_are_sent_only_if_client_requests_them(fake: FakeNode) -> None:
     fake.stale = "minority"
     async with browsing(b"heartbeat=1") as plain, browsing(b"heartbeat=1&beats=true") as with_beats:

@@ -18,6 +18,8 @@ from tests.support.fakes.asgi import ask, scope
 from tests.support.fakes.fake_node import FakeNode
 from tests.support.waiting import DEADLINE
 
+pytestmark = pytest.mark.slow
+
 GZIP = {"accept-encoding": "gzip"}
 
 SETTINGS = """

@@ -67,6 +67,7 @@ def write(request, client, configure):
     }[request.param]
 
 
+@pytest.mark.slow
 async def test_burst_of_large_writes_succeeds_and_lets_event_loop_run(client, write, monkeypatch):
     order, validate = [], writes.value_text
 

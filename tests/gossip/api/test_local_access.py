@@ -31,6 +31,7 @@ async def test_local_client_may_write_without_token_even_if_node_listens_on_all_
     assert (await guarded.put("/gossip/data/k", json=1)).status_code == 401
 
 
+@pytest.mark.slow
 def test_local_access_mode_blocks_proxied_requests_except_probes(tmp_path: Path) -> None:
     closed = ("/", "/admin/login/", "/static/gossip/icon.svg", "/metrics", "/gossip/data")
     settings = {"GOSSIP_HTTP_ACCESS": "local"}

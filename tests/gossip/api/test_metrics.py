@@ -192,6 +192,7 @@ async def test_the_alert_rules_and_the_dashboard_query_only_existing_metrics(
     assert {name.removesuffix("_bucket") for name in named} - known == set()
 
 
+@pytest.mark.slow
 def test_the_prometheus_library_is_not_loaded_before_the_first_use() -> None:
     code = (
         "import os; os.environ['DJANGO_SETTINGS_MODULE'] = 'gossipnode.settings'\n"

@@ -4,6 +4,7 @@ import json
 import re
 
 import httpx
+import pytest
 from openapi_spec_validator import validate
 
 from gossip.api import urls
@@ -24,10 +25,12 @@ OTHERS = {"/api/docs", "/ws"}
 """Paths that the OpenAPI document omits: the Swagger UI page and the WebSocket endpoint."""
 
 
+@pytest.mark.slow
 def test_the_openapi_document_is_valid() -> None:
     validate(document())
 
 
+@pytest.mark.slow
 def test_shipped_openapi_document_matches_generated_document() -> None:
     options = "--settings devtools.openapi.settings --fail-on-warn --format openapi-json"
     made = run_python("manage.py", "spectacular", *options.split()).stdout

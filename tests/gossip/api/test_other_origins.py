@@ -29,6 +29,7 @@ async def head(handler: Any, url: str, headers: dict[str, str]) -> Any:
     return await ask(handler, scope("HEAD", path, query=query, headers=headers))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [ApiHandler, ASGIHandler])
 async def test_cross_origin_script_load_gets_403_except_for_probes(
     fake: FakeNode, kind: type[ASGIHandler]
@@ -38,6 +39,7 @@ async def test_cross_origin_script_load_gets_403_except_for_probes(
         assert ((await head(handler, path, script)).status == 403) == (path in READS), path
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [ApiHandler, ASGIHandler])
 async def test_read_responses_have_cross_origin_isolation_headers(
     fake: FakeNode, kind: type[ASGIHandler]

@@ -4,6 +4,7 @@ from io import BytesIO
 from urllib.parse import quote
 
 import msgspec
+import pytest
 from asgiref.sync import async_to_sync
 from django.core.handlers.asgi import ASGIRequest
 from hypothesis import given
@@ -13,6 +14,8 @@ from rest_framework.exceptions import APIException
 from gossip.api import parsers
 from gossip.core.replica.canonical_json import parse
 from tests.support.fakes.asgi import scope
+
+pytestmark = pytest.mark.slow
 
 JSON = {"content-type": "application/json"}
 VALID = rb'{"key":"\u00e9","value":[{"a":"\ud83d\ude00"},-1.5e3,null]}'

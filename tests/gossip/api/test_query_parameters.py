@@ -11,6 +11,8 @@ from gossip.core.replica.entries import Entry
 from gossip.core.wire.export_lines import MOST_OTHERS
 from tests.support.fakes.fake_node import NOW, FakeNode
 
+pytestmark = pytest.mark.slow
+
 JSON = {"Content-Type": "application/json"}
 UNRELATED = "&".join(
     f"{name}=1"

@@ -18,6 +18,7 @@ def client() -> Iterator[Client]:
         yield Client(headers={"host": "localhost"})
 
 
+@pytest.mark.slow
 def test_a_long_listing_through_wsgi_is_complete(client: Client) -> None:
     for number in range(700):
         services.set(f"k{number:03}", "x" * 200)

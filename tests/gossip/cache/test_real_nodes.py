@@ -11,6 +11,8 @@ from tests.support.network.ports import free_ports
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 PROGRAM = """
 import asyncio
 import django

@@ -178,6 +178,7 @@ def test_invalid_members_file_is_rejected_with_reason(
     assert OLD not in line
 
 
+@pytest.mark.slow
 def test_files_accept_maximum_number_of_keys_and_members(operator: Operator) -> None:
     operator.writes_keys("\n".join(write_key(new_key()) for _ in range(KEYS)))
     operator.writes_members(

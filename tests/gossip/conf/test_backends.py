@@ -72,6 +72,7 @@ def test_cache_and_channel_layer_are_in_memory_without_redis() -> None:
     assert isinstance(get_channel_layer(), InMemoryChannelLayer)
 
 
+@pytest.mark.slow
 async def test_cache_and_channel_layer_connect_by_unix_socket_and_tcp(server: Valkey) -> None:
     await both_work(server.url)
     odd = server.path.with_name("a,b; %41?.sock")
@@ -81,6 +82,7 @@ async def test_cache_and_channel_layer_connect_by_unix_socket_and_tcp(server: Va
     assert server.call("INFO", "keyspace")["db3"]["keys"] == 1
 
 
+@pytest.mark.slow
 async def test_closing_node_layer_keeps_groups_of_project_consumers(server: Valkey) -> None:
     with standalone(node := at(server.url)):
         layer = get_channel_layer()
@@ -103,6 +105,7 @@ def unshared() -> Iterator[Valkey]:
         yield server
 
 
+@pytest.mark.slow
 async def test_cache_and_channel_layer_verify_tls_certificate(
     unshared: Valkey, tmp_path: Path
 ) -> None:
@@ -121,6 +124,7 @@ async def test_cache_and_channel_layer_verify_tls_certificate(
         await until(lambda: unshared.call("INFO", "clients")["connected_clients"] == 1)
 
 
+@pytest.mark.slow
 async def test_cache_and_channel_layer_work_after_sentinel_failover(tmp_path: Path) -> None:
     with replicated(tmp_path, "secret") as (master, replica, sentinel):
         url = f"redis+sentinel://:secret@127.0.0.1:{sentinel.port}/main"
@@ -133,6 +137,7 @@ async def test_cache_and_channel_layer_work_after_sentinel_failover(tmp_path: Pa
         await both_work(url)
 
 
+@pytest.mark.slow
 async def test_subscription_reconnects_if_redis_freezes_but_not_if_idle(tmp_path, monkeypatch):
     monkeypatch.setattr("gossip.conf.redis_connections.SILENCE", 0.5)
     monkeypatch.setattr("gossip.conf.redis_connections.POLL_TIMEOUT", 0.1)
@@ -158,6 +163,7 @@ async def test_subscription_reconnects_if_redis_freezes_but_not_if_idle(tmp_path
                     assert await layer.receive(channel) == {"type": "hello"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("url", ["url", "tcp_url"])
 async def test_subscription_uses_long_polls_without_delaying_messages(server, url, monkeypatch):
     monkeypatch.setattr("gossip.conf.redis_connections.POLL_TIMEOUT", 600)
@@ -188,6 +194,7 @@ def test_tls_options_also_apply_to_sentinel_connections() -> None:
         assert (each["ssl"], each["ssl_cert_reqs"]) == (True, "none")
 
 
+@pytest.mark.slow
 async def test_cache_and_channel_layer_work_with_documented_redis_acl() -> None:
     with valkey() as server:
         server.call("ACL", "SETUSER", "node", "on", ">p@ss", "+@all", "~{gossip}:*", "&gossip*")
@@ -195,6 +202,7 @@ async def test_cache_and_channel_layer_work_with_documented_redis_acl() -> None:
         assert server.call("ACL", "LOG") == []
 
 
+@pytest.mark.slow
 def test_node_cache_stores_json_and_rejects_pickle(server: Valkey) -> None:
     cache = node_cache(at(server.url))
     cache.set_many({"text": "1", "number": 1})
@@ -213,6 +221,7 @@ def test_node_cache_clear_raises_and_keeps_other_redis_keys(server: Valkey) -> N
     assert server.call("GET", "other") == b"stays"
 
 
+@pytest.mark.slow
 async def test_calls_to_frozen_redis_time_out(server: Valkey) -> None:
     node = at(server.url)
     with server.paused():

@@ -55,6 +55,7 @@ def complaints(directory: Path, environ: dict[str, str]) -> str:
     return " ".join(node.warnings)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KEYS | TOKENS)
 def test_errors_never_reveal_secret_put_in_wrong_variable(kind: str, tmp_path: Path) -> None:
     secret = (KEYS | TOKENS)[kind]
@@ -139,6 +140,7 @@ def test_variables_resembling_kubernetes_service_variables_are_still_read(tmp_pa
     assert "GOSSIP_PORT is not" in complaints(tmp_path, links("GOSSIP") | {"GOSSIP_PORT": "7"})
 
 
+@pytest.mark.slow
 def test_non_ascii_values_are_decoded_under_c_locale(tmp_path: Path) -> None:
     """These options make Python behave as it does within uWSGI under the C locale."""
     program = """

@@ -3,7 +3,11 @@
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from tests.support.child_process import ROOT, clean_environment, run_python
+
+pytestmark = pytest.mark.slow
 
 
 def check(cwd: Path, **environ: str) -> subprocess.CompletedProcess[str]:

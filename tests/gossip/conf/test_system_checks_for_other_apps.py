@@ -25,6 +25,7 @@ def warnings(check: str) -> list[str]:
 DATABASE = {"CONSTANCE_BACKEND": "constance.backends.database.DatabaseBackend"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("app", "default", "given", "named"),
     [
@@ -53,6 +54,7 @@ def test_waffle_or_constance_using_gossip_cache_causes_warning(
     assert named is None or f"Set {named}" in output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("app", ["cachalot", "dbbackup"])
 @pytest.mark.parametrize(
     ("chosen", "warns"),

@@ -27,6 +27,8 @@ from tests.support.network.ports import free_port
 from tests.support.sites.temporary_projects import Project
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 (MANUAL,) = python_files("docs/django/constance.md", "settings.py")
 LOCAL = {"BACKEND": "django.core.cache.backends.locmem.LocMemCache"}
 VALUES = {

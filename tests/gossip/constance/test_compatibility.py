@@ -5,6 +5,8 @@ import pytest
 from tests.support.nodes import earlier_releases
 from tests.support.sites.temporary_projects import Project
 
+pytestmark = pytest.mark.slow
+
 SETTINGS = """
 INSTALLED_APPS += ["constance"]
 CONSTANCE_BACKEND = "gossip.constance.GossipBackend"

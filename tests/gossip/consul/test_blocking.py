@@ -25,6 +25,8 @@ from tests.support.fakes.fake_node import NOW, FakeNode
 from tests.support.fakes.loop_clock import advance_clock
 from tests.support.waiting import DEADLINE, until
 
+pytestmark = pytest.mark.slow
+
 __all__ = ["tokens"]
 
 INDEX = "X-Consul-Index"

@@ -11,6 +11,8 @@ from gossip.testing.engine import diff_members
 from tests.support.fakes.fake_node import NOW, FakeNode
 from tests.support.waiting import PROMPTLY, until
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("value", "expected"),

@@ -18,6 +18,7 @@ def consul(real: NodeProcess, monkeypatch: pytest.MonkeyPatch) -> Iterator[Consu
         yield client
 
 
+@pytest.mark.slow
 def test_kv_put_get_cas_list_and_delete_work(consul: Consul, real: NodeProcess) -> None:
     assert consul.kv.get("app/name")[1] is None
     assert consul.kv.put("app/name", "Zürich".encode(), cas=0)

@@ -21,6 +21,8 @@ from tests.support.nodes.multi_process_node import ScaledNode
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 INDEX = "X-Consul-Index"
 
 

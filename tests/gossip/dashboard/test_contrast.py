@@ -8,6 +8,8 @@ import pytest
 
 from gossip import apps
 
+pytestmark = pytest.mark.slow
+
 CSS = (Path(apps.__file__).parent / "static" / "gossip" / "status.css").read_text()
 TEXT = ("ink", "soft", "accent", "good", "warn", "bad", "gone")
 GROUND = ("paper", "card", "sunk")

@@ -61,6 +61,7 @@ async def test_page_does_not_read_tombstones(
     assert read.count == 1
 
 
+@pytest.mark.slow
 async def test_scan_stops_after_too_many_expired_keys_and_resumes_on_next_page(
     fake: FakeNode,
 ) -> None:

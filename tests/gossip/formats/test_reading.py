@@ -205,6 +205,7 @@ def test_value_longer_than_buffer_is_rejected() -> None:
         read('{"a": 1,\n"b": "%s"}' % ("x" * 500))
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_sight")
 def test_large_single_line_file_is_read_with_bounded_memory() -> None:
     def parts() -> Iterator[bytes]:

@@ -10,6 +10,8 @@ from tests.support.network.network_namespace import in_own_network, skip_without
 from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess
 
+pytestmark = pytest.mark.slow
+
 APPLICATION = "gossipnode.asgi:application"
 REFUSAL = "listen on 0.0.0.0, which other machines may be able to reach, but HOST is 127.0.0.1"
 

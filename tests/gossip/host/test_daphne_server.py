@@ -22,6 +22,8 @@ from tests.support.network.ports import free_ports
 from tests.support.servers.certificate import certified
 from tests.support.waiting import DEADLINE, eventually
 
+pytestmark = pytest.mark.slow
+
 APPLICATION = """
 import asyncio, types
 from django.conf import settings

@@ -13,6 +13,8 @@ from tests.support.child_process import BackgroundProcess, checkout_environment,
 from tests.support.network.ports import free_port
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 IN_USE = "Another process is using"
 
 

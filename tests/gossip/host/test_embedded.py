@@ -97,6 +97,7 @@ def observe(server: str, directory: Path, peer: NodeProcess | None) -> dict[str,
     return seen
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", mostly_full(SERVERS))
 def test_site_behaves_identically_with_and_without_embedded_node(
     server: str, tmp_path: Path, peer: NodeProcess
@@ -221,6 +222,7 @@ async def test_exception_in_site_startup_is_logged(
     assert [entry["event"] for entry in logs] == ["site_startup_failed"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("server", "warnings"),
     [

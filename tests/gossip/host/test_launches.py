@@ -20,6 +20,8 @@ from tests.support.network.ports import free_port
 from tests.support.servers.certificate import certified
 from tests.support.waiting import PROMPTLY, eventually
 
+pytestmark = pytest.mark.slow
+
 APPLICATION = "gossipnode.asgi:application"
 JSON = {"Content-Type": "application/json"}
 

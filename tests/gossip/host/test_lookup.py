@@ -21,6 +21,8 @@ from tests.support.sites.python_process import Shell
 from tests.support.sites.temporary_projects import ADMIN, Project
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 WRITE = "services.set('k', {}).data"
 
 

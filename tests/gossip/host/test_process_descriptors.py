@@ -7,6 +7,8 @@ import pytest
 from gossip.host.process import OTHERS
 from tests.support.child_process import clean_environment, run_command
 
+pytestmark = pytest.mark.slow
+
 ASK = """
 import resource
 from gossip.runtime import logs

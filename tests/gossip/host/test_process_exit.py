@@ -6,6 +6,8 @@ import pytest
 
 from tests.support.child_process import run_python
 
+pytestmark = pytest.mark.slow
+
 WAITING = """
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event

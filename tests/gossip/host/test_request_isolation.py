@@ -61,6 +61,7 @@ def port(request, tmp_path_factory):
         yield port
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pipelined", [False, True], ids=["sequential", "pipelined"])
 @pytest.mark.parametrize("second", [get(b"/"), HANDSHAKE], ids=["request", "websocket"])
 @pytest.mark.parametrize("first", [get(b"/"), UPLOAD], ids=["get", "upload"])

@@ -132,6 +132,7 @@ def test_restarted_job_replaces_only_broken_connection(
     assert backends[0] == backends[1] != backends[2]
 
 
+@pytest.mark.slow
 async def test_failed_job_is_restarted_while_shared_thread_is_blocked() -> None:
     release, blocking = threading.Event(), []
 

@@ -32,6 +32,8 @@ from gossip.stores.loading import begin_epoch
 from gossip.stores.lock import EngineLock
 from tests.support.waiting import DEADLINE, PROMPTLY, until
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def settings(

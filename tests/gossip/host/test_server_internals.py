@@ -14,6 +14,8 @@ from tests.support.network.ports import free_port
 from tests.support.nodes.multi_process_node import Worker
 from tests.support.nodes.node_process import Launch, NodeProcess
 
+pytestmark = pytest.mark.slow
+
 OVERRIDES = """
 import asyncio, django
 django.setup()

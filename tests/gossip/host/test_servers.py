@@ -29,6 +29,8 @@ from tests.support.nodes.cluster import with_key
 from tests.support.nodes.node_process import SERVERS, Launch, NodeProcess
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 MEBIBYTE = 1_048_576
 MEMORY = 20 * MEBIBYTE
 """Bytes that a node's memory may grow by in one test. Without limits, it would be twice this."""

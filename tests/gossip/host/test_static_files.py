@@ -17,6 +17,8 @@ from tests.support.marks import mostly_full
 from tests.support.sites.temporary_projects import Project
 from tests.support.waiting import DEADLINE
 
+pytestmark = pytest.mark.slow
+
 ICON = b"/static/gossip/icon.svg"
 HERE = Path(apps.__file__).parent / "static"
 

@@ -4,10 +4,13 @@ import shutil
 from pathlib import Path
 
 import daphne
+import pytest
 
 from tests.support.child_process import BackgroundProcess
 from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import Launch, NodeProcess
+
+pytestmark = pytest.mark.slow
 
 
 def test_renamed_daphne_cli_prevents_startup(tmp_path):

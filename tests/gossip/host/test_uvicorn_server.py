@@ -137,6 +137,7 @@ def two_sockets(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(uvicorn_server, "SOCKETS", 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kept", [False, True])
 @pytest.mark.parametrize(
     "part",
@@ -156,6 +157,7 @@ async def test_incomplete_request_is_disconnected_after_timeout(
     assert (await served.time_out(client)).count(b" 200 ") == kept
 
 
+@pytest.mark.slow
 async def test_steady_upload_may_take_longer_than_request_timeout(served):
     await served.start()
     client = await served.connect(b"POST / HTTP/1.1\r\nContent-Length: 2100000\r\n\r\n")
@@ -165,6 +167,7 @@ async def test_steady_upload_may_take_longer_than_request_timeout(served):
     assert b" 200 " in await client.ask(b"")
 
 
+@pytest.mark.slow
 async def test_stalled_upload_returns_408_and_is_logged(served):
     await served.start()
     with capture_logs() as logged:
@@ -173,6 +176,7 @@ async def test_stalled_upload_returns_408_and_is_logged(served):
     assert [line["event"] for line in logged] == ["slow_upload_dropped"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("path", "size"), [(b"/", 1), (b"/early", 70_000)])
 async def test_upload_times_out_if_it_is_too_slow_or_continues_after_the_response(
     served, path, size
@@ -240,6 +244,7 @@ async def test_websocket_limit_reserves_sockets_for_http_requests(
     assert await served.is_served()
 
 
+@pytest.mark.slow
 async def test_closed_websocket_frees_socket_even_if_peer_does_not_read(
     served: Served, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -262,6 +267,7 @@ async def test_failure_mid_response_closes_connection_and_logs_without_traceback
     assert not any(record.exc_info for record in caplog.records)
 
 
+@pytest.mark.slow
 async def test_non_http_protocols_on_plain_port_are_rejected_and_logged_once(
     served: Served,
 ) -> None:
@@ -274,6 +280,7 @@ async def test_non_http_protocols_on_plain_port_are_rejected_and_logged_once(
     assert [(each["event"], each["by"]) for each in logged] == [("not_http", "127.0.0.1")]
 
 
+@pytest.mark.slow
 async def test_stop_waits_for_running_request(
     served: Served, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -366,6 +373,7 @@ async def test_http_and_websockets_work_over_tls(
     assert (await asyncio.wait_for(client.reader.readexactly(200_010), PROMPTLY))[10:] == large
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", ["cert", "key"])
 async def test_renewed_certificate_is_served_after_both_certificate_and_key_files_are_replaced(
     served: Served, files: dict[str, Path], monkeypatch: pytest.MonkeyPatch, first: str
@@ -401,6 +409,7 @@ async def test_renewed_certificate_is_served_after_both_certificate_and_key_file
     assert await kept.ask()
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("two_sockets")
 async def test_socket_limit_and_timeout_apply_to_tls_handshakes(
     served: Served, files: dict[str, Path], caplog: pytest.LogCaptureFixture
@@ -437,6 +446,7 @@ async def test_invalid_tls_file_error_includes_variable_and_path(
     assert str(error.value).startswith(f"GOSSIP_TLS_{blamed}_FILE={file}: {fault}. ")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("secure", [False, True], ids=["plain", "TLS"])
 @pytest.mark.parametrize(
     ("sent", "awaited"),

@@ -24,6 +24,8 @@ from tests.support.nodes.node_process import Launch, NodeProcess, started
 from tests.support.servers.redis_server import Valkey
 from tests.support.waiting import PROMPTLY, eventually
 
+pytestmark = pytest.mark.slow
+
 
 class Alone(Worker):
     """A worker that starts its own Redis server, using `--with-redis`."""

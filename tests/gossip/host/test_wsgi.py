@@ -94,6 +94,7 @@ def site(tmp_path: Path) -> Iterator[Site]:
     assert site.server.child.returncode == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", mostly_full(WORKERS))
 def test_each_wsgi_worker_receives_each_signal_once_even_after_reload(
     site: Site, options: str
@@ -111,6 +112,7 @@ def test_each_wsgi_worker_receives_each_signal_once_even_after_reload(
     site.each(2, lambda page: page["pid"] in later and page["price"] == 60)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", mostly_full(WORKERS[:2]))
 def test_wsgi_worker_receives_changes_missed_during_node_restart(site: Site, options: str) -> None:
     site.serve(options)

@@ -104,6 +104,7 @@ def test_signal_closes_old_connection_of_receivers_but_not_of_job(
     assert used[0] is not used[1]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("node")
 async def test_all_entries_are_resent_after_receivers_fall_behind(
     received: list[tuple[Any, ...]], monkeypatch: pytest.MonkeyPatch
@@ -118,6 +119,7 @@ async def test_all_entries_are_resent_after_receivers_fall_behind(
     sending.cancel()
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("node")
 async def test_expired_key_is_signalled_as_deleted_before_its_tombstone_arrives(
     received: list[tuple[Any, ...]],

@@ -19,6 +19,8 @@ from tests.support.nodes.node_process import NodeProcess
 from tests.support.servers.redis_server import Valkey, valkey
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 MEMORY = "channels.layers.InMemoryChannelLayer"
 PUBSUB = "channels_redis.pubsub.RedisPubSubChannelLayer"
 LISTS = "channels_redis.core.RedisChannelLayer"

@@ -20,6 +20,8 @@ from tests.support.nodes.node_process import Launch
 from tests.support.sites.temporary_projects import Checkout
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 SETTINGS = "gossipnode/settings.py"
 GUIDE = {SETTINGS: python_files("docs/django/extend.md", SETTINGS)[0]}
 SITE = {

@@ -164,6 +164,7 @@ async def send_much(link: Link) -> None:
         await link.wire.send("x" * 100_000)
 
 
+@pytest.mark.slow
 async def test_peer_connection_waits_for_worker_until_timeout(
     lonely: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -209,6 +210,7 @@ async def test_rpc_call_returns_result_or_raises_error_from_worker(world: World)
     assert refused.value.reason == "clock"
 
 
+@pytest.mark.slow
 async def test_write_raises_write_unanswered_if_worker_stops_before_responding(
     world: World,
 ) -> None:
@@ -251,6 +253,7 @@ async def test_calls_wait_for_new_worker(lonely: World, monkeypatch: pytest.Monk
     assert all(await asyncio.gather(*asked))
 
 
+@pytest.mark.slow
 async def test_client_disconnects_from_unresponsive_worker_and_reconnects_later(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -266,6 +269,7 @@ async def test_client_disconnects_from_unresponsive_worker_and_reconnects_later(
     await until(lambda: world.client.connected)
 
 
+@pytest.mark.slow
 async def test_local_event_loop_stall_is_not_logged_as_worker_outage(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:

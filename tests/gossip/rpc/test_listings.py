@@ -16,6 +16,7 @@ from tests.support.waiting import until
 __all__ = ["socket_path"]
 
 
+@pytest.mark.slow
 async def test_concurrent_listings_return_all_keys_despite_limit_on_open_rpc_streams(
     socket_path: str,
 ) -> None:

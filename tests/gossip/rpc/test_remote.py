@@ -39,6 +39,7 @@ async def test_reads_and_writes_go_to_connected_worker(world: World) -> None:
     await world.stop()
 
 
+@pytest.mark.slow
 async def test_blocking_read_gets_entries_directly_from_database(world: World, alias: str) -> None:
     assert [world.remote.get_now([entry.key])[0] for entry in STORED] == STORED
     await asyncio.to_thread(in_database, alias, SyncStatus(complete=False))
@@ -75,6 +76,7 @@ async def test_reads_fall_back_to_database_after_worker_stops(world: World) -> N
     assert await world.listed("y") == []
 
 
+@pytest.mark.slow
 async def test_reads_fall_back_to_database_while_worker_hangs(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -123,6 +125,7 @@ async def test_readiness_keeps_its_wording_while_health_lists_problem_once(world
     assert (await world.remote.overview()).reasons == (explained,)
 
 
+@pytest.mark.slow
 async def test_cached_overview_and_members_are_served_after_worker_stops(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -290,6 +293,7 @@ async def test_member_search_works_even_if_worker_is_stopped_or_runs_older_relea
     assert world.remote.stale == ("worker" if worker == "away" else None)
 
 
+@pytest.mark.slow
 async def test_member_list_of_large_cluster_is_refetched_only_after_change(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -195,6 +195,7 @@ async def test_watcher_in_another_thread_receives_changes_and_unsubscribes(world
     await world.stop()
 
 
+@pytest.mark.slow
 async def test_all_watches_end_with_lost_worker_and_new_ones_use_next_worker(world):
     watches = [await watching(world), await watching(world, internal=True)]
     await world.stop()

@@ -1,5 +1,6 @@
 import asyncio
 
+import pytest
 from structlog.testing import capture_logs
 
 from gossip.runtime.connections import HARD_BOUND, HIGH_WATER, Outbound
@@ -47,6 +48,7 @@ async def test_backpressure_start_and_end_are_each_reported_once() -> None:
     queue.abandon()
 
 
+@pytest.mark.slow
 async def test_send_queue_overflow_closes_connection_as_slow_reader() -> None:
     wire = MemoryWire(stuck=True)
     queue, _ = outbound(wire)
@@ -58,6 +60,7 @@ async def test_send_queue_overflow_closes_connection_as_slow_reader() -> None:
     assert wire.closed_with == (4413, "slow reader")
 
 
+@pytest.mark.slow
 async def test_close_times_out_if_peer_does_not_read() -> None:
     wire = MemoryWire(stuck=True)
     queue, _ = outbound(wire)

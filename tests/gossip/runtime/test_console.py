@@ -11,6 +11,8 @@ from gossip.runtime.console import MAX_NAMES
 from tests.support.child_process import clean_environment
 from tests.support.clients.terminal import COLOR, OnTerminal
 
+pytestmark = pytest.mark.slow
+
 HEAD = """
 import logging
 from gossip.core.effects import Notice, NoticeKind

@@ -5,6 +5,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from random import Random
 
+import pytest
+
 from gossip.core.config import Config
 from gossip.core.effects import Dial
 from gossip.core.events import KeyWrite, Started
@@ -96,6 +98,7 @@ async def test_two_nodes_connect_and_replicate_writes_and_deletes() -> None:
         assert tombstone.version > written.version
 
 
+@pytest.mark.slow
 async def test_two_nodes_converge_after_thousand_concurrent_writes() -> None:
     net = Net()
     async with net.node(1) as (one, first), net.node(2, 1) as (two, second):

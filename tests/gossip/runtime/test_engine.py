@@ -152,6 +152,7 @@ async def test_stopping_engine_repeatedly_is_safe_at_every_startup_stage() -> No
         assert world.journal.closed == (steps > 0)
 
 
+@pytest.mark.slow
 async def test_engine_shutdown_continues_in_background_if_caller_is_cancelled(world: World) -> None:
     await world.start()
     write = await world.pending_write()
@@ -328,6 +329,7 @@ async def test_cancelled_startup_does_not_wait_for_slow_database() -> None:
         answers.set()
 
 
+@pytest.mark.slow
 async def test_shutdown_during_hung_ownership_check_finishes_without_leaving_cluster(
     world: World,
 ) -> None:

@@ -9,6 +9,8 @@ import pytest
 
 from tests.support.child_process import clean_environment, run_python, running_process
 
+pytestmark = pytest.mark.slow
+
 ENVIRONMENT = clean_environment(DJANGO_SETTINGS_MODULE="gossipnode.settings")
 
 

@@ -4,6 +4,8 @@ import pytest
 
 from tests.support.child_process import run_python
 
+pytestmark = pytest.mark.slow
+
 PROGRAM = """
 import asyncio, os, signal, sys
 from gossip.runtime.server import GossipServer

@@ -26,6 +26,7 @@ async def test_stop_waits_for_task_cleanup() -> None:
     assert cleaned.is_set()
 
 
+@pytest.mark.slow
 async def test_stop_times_out_if_task_ignores_cancellation() -> None:
     begun, let_go, ended = asyncio.Event(), asyncio.Event(), asyncio.Event()
 
@@ -109,6 +110,7 @@ async def test_in_thread_propagates_result_and_exception() -> None:
         await in_thread(lambda: 1 // 0)
 
 
+@pytest.mark.slow
 def test_hung_in_thread_call_does_not_block_process_exit() -> None:
     program = """
 import asyncio, threading

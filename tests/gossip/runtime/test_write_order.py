@@ -134,6 +134,7 @@ async def test_cancelled_batch_lets_next_write_of_its_key_continue(writers):
     assert not writers.has_submitted(batch)
 
 
+@pytest.mark.slow
 async def test_ten_thousand_writes_behind_batch_keep_their_order(writers):
     writers.start(batch_of("own", "hot"))
     values = [b"%d" % number for number in range(10_000)]

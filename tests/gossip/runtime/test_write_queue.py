@@ -14,6 +14,7 @@ from tests.support.waiting import DEADLINE, until
 LARGE = [KeyWrite(str(number), b"1") for number in range(1_000)]
 
 
+@pytest.mark.slow
 async def test_large_batches_are_serialized_and_small_batches_skip_queue() -> None:
     asked: list[WriteRequested] = []
     writers = WriteQueue(asked.append, lambda _: None, lambda: False, 10)

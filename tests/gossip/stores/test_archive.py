@@ -74,6 +74,7 @@ def test_export_has_header_one_json_line_per_entry_and_count(archive: list[bytes
     assert b["deleted"] is True
 
 
+@pytest.mark.slow
 def test_many_entries_are_exported_in_batches(alias: str) -> None:
     many = [Entry(f"{number:05}", 1, b"1") for number in range(2 * BATCH + 1)]
     upsert_entries(alias, many)

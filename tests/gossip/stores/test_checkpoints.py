@@ -49,6 +49,7 @@ def large(key: str, version: int) -> Entry:
     return Entry(key, version, b'"%b"' % (b"x" * (SIZE // 4)))
 
 
+@pytest.mark.slow
 async def test_journal_checkpoints_limit_write_ahead_log_size(alias: str, file: Path) -> None:
     async with running(alias) as (journal, answers):
         for number in range(20):
@@ -65,6 +66,7 @@ async def test_journal_checkpoints_early_when_no_write_is_waiting(alias: str, fi
         assert b"small/0" in await asyncio.to_thread(file.read_bytes)
 
 
+@pytest.mark.slow
 async def test_idle_journal_checkpoints_entries_but_not_members(alias, file, idle) -> None:
     async with running(alias) as (journal, answers):
         journal.commit(RequestId(1), Entry("written/key", 1, b"1"))
@@ -90,6 +92,7 @@ async def test_short_pause_between_writes_runs_no_checkpoint(alias, file, idle, 
         assert b"written/key" not in file.read_bytes()
 
 
+@pytest.mark.slow
 async def test_write_ahead_log_shrinks_after_long_read_ends(alias, file):
     log = file.with_name(f"{file.name}-wal")
     async with running(alias) as (journal, answers):
@@ -124,6 +127,7 @@ async def test_idle_checkpoint_waits_for_reader_without_writing(alias, file, idl
         assert b"written/key" in file.read_bytes()
 
 
+@pytest.mark.slow
 async def test_only_journal_connection_runs_checkpoints(alias: str, file: Path) -> None:
     async with running(alias) as (journal, answers):
         journal.commit(RequestId(1), Entry("k", 1, b"1"))
@@ -136,6 +140,7 @@ async def test_only_journal_connection_runs_checkpoints(alias: str, file: Path) 
         assert len(await asyncio.to_thread(file.read_bytes)) > SIZE
 
 
+@pytest.mark.slow
 def test_closing_last_connection_empties_write_ahead_log_if_no_node_is_running(
     alias: str, file: Path
 ) -> None:

@@ -12,6 +12,8 @@ from tests.gossip.stores.crashing import DIES_IN, STEPS
 from tests.gossip.stores.databases import database_at
 from tests.support.child_process import clean_environment, run_python
 
+pytestmark = pytest.mark.slow
+
 
 def crash(step: str, data_dir: Path) -> list[str]:
     """Crash at this step; return the keys whose writes were acknowledged."""

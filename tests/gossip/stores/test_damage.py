@@ -30,6 +30,8 @@ from tests.gossip.stores import exports
 from tests.gossip.stores.databases import execute
 from tests.gossip.stores.journals import running
 
+pytestmark = pytest.mark.slow
+
 A, K, Z = (Entry(key, 5, b'{"b":1,"a":2}', 900, 7, "me") for key in "akz")
 ANYWHERE = [
     'value = \'{"b":1,"a":3}\'',

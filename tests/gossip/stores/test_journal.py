@@ -91,6 +91,7 @@ async def test_large_batch_creates_no_sqlite_temporary_files(
     assert not [name for name in open_files if name.startswith("etilqs_")]
 
 
+@pytest.mark.slow
 async def test_database_failure_and_recovery_are_each_logged_once(alias: str, file: Path) -> None:
     with capture_logs() as logs:
         async with running(alias) as (journal, answers):
@@ -150,6 +151,7 @@ async def test_local_write_skips_retry_backoff(
         assert set(await stored(alias)) == {"learned", "mine"}
 
 
+@pytest.mark.slow
 async def test_retries_back_off_to_five_seconds_and_reset_after_a_success(
     alias: str, file: Path
 ) -> None:
@@ -293,6 +295,7 @@ async def test_entries_unsaved_after_takeover_are_not_logged_as_errors(alias: st
     assert logs == []
 
 
+@pytest.mark.slow
 async def test_idle_journal_detects_takeover_while_retrying_after_failure(
     alias: str, file: Path
 ) -> None:
@@ -331,6 +334,7 @@ async def test_discarded_tombstone_does_not_block_import_of_entry_with_lower_ver
     assert (answers.committed, await stored(alias)) == ([1], {"k": imported})
 
 
+@pytest.mark.slow
 async def test_minor_member_updates_and_history_are_buffered_until_another_change_is_saved(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -368,6 +372,7 @@ async def test_forgotten_member_that_returns_is_saved_without_delay(
         await until(lambda: journal.backlog == 0)
 
 
+@pytest.mark.slow
 async def test_new_entry_from_peer_does_not_trigger_early_retry_after_database_failure(
     alias: str, file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -18,6 +18,8 @@ from tests.gossip.stores.databases import locked
 from tests.gossip.stores.journals import running, stored
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -14,6 +14,8 @@ from django.db.migrations.loader import MigrationLoader
 from tests.support.child_process import clean_environment, run_command
 from tests.support.servers.postgres import Postgres, postgres
 
+pytestmark = pytest.mark.slow
+
 FULL = pytest.mark.full
 SOME = ("auth.0001_initial", "gossip.0006_standing")
 """Migrations that Django records only after committing them (the second only on PostgreSQL)."""

@@ -66,6 +66,7 @@ def test_concurrent_first_starts_get_different_epochs(
     assert sorted(life.incarnation for life in lives) == list(range(1_000, 1_008))
 
 
+@pytest.mark.slow
 def test_incarnation_keeps_increasing_after_upgrade_from_first_database_schema(empty: str) -> None:
     call_command("migrate", "gossip", "0001", database=empty, verbosity=0)
     execute(empty, "INSERT INTO gossip_node VALUES (1, 'me', 5000, 700)")

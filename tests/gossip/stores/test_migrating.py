@@ -10,6 +10,7 @@ from gossip.stores.migrating import prepare_database
 from tests.gossip.stores.databases import locked
 
 
+@pytest.mark.slow
 def test_a_first_start_creates_the_tables(empty: str) -> None:
     prepare_database(alias=empty)
     assert list(load_entries(alias=empty)) == []
@@ -22,6 +23,7 @@ def test_only_its_owner_can_open_the_data_directory(tmp_path: Path) -> None:
     assert list(data_dir.iterdir()) == [data_dir / ".gitignore"]
 
 
+@pytest.mark.slow
 def test_preparing_the_database_again_keeps_its_data(empty: str) -> None:
     prepare_database(alias=empty)
     first = begin_epoch("me", 1_000, alias=empty)
@@ -59,6 +61,7 @@ def test_file_that_is_not_sqlite_database_is_rejected(empty: str, file: Path) ->
         prepare_database(alias=empty)
 
 
+@pytest.mark.slow
 def test_a_database_locked_by_another_program_is_refused(empty: str, file: Path) -> None:
     with (
         locked(file),
@@ -67,6 +70,7 @@ def test_a_database_locked_by_another_program_is_refused(empty: str, file: Path)
         prepare_database(alias=empty)
 
 
+@pytest.mark.slow
 def test_app_that_is_a_single_module_does_not_prevent_start(empty, tmp_path, monkeypatch, settings):
     (tmp_path / "single_module_app.py").write_text("")
     monkeypatch.syspath_prepend(tmp_path)

@@ -1,5 +1,6 @@
 """Escaping of strings for databases that reject U+0000. Other tests here use real databases."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -8,12 +9,14 @@ from gossip.columns import escaped, unescaped
 texts = st.text(st.sampled_from("\x00\x01\x02\x03aä😀"), max_size=12) | st.text()
 
 
+@pytest.mark.slow
 @given(texts)
 def test_escaped_string_has_no_nul_and_round_trips(text: str) -> None:
     assert "\x00" not in escaped(text)
     assert unescaped(escaped(text)) == text
 
 
+@pytest.mark.slow
 @given(texts, texts)
 def test_escaping_preserves_sort_order(one: str, other: str) -> None:
     assert (escaped(one) < escaped(other)) == (one < other)

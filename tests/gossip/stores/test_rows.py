@@ -45,6 +45,7 @@ entries = st.builds(
 )
 
 
+@pytest.mark.slow
 @given(entries)
 def test_entry_round_trips_through_row_with_hashes(entry: Entry) -> None:
     back = entry_from_row((*entry_to_row(entry), None))
@@ -79,6 +80,7 @@ def test_upsert_keeps_winning_entry_in_either_order(either: str) -> None:
     }
 
 
+@pytest.mark.slow
 def test_bulk_upsert_gives_same_result_as_single_upserts(either: str) -> None:
     rng = Random(1)
     chosen = [(rng.choice(ASCENDING), rng.randrange(60), time) for time in range(350)]

@@ -21,6 +21,7 @@ def no_collection() -> Iterator[None]:
     gc.enable()
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("no_collection")
 def test_a_connection_that_cannot_be_set_up_leaves_no_file_open(file: Path, empty: str) -> None:
     file.write_bytes(b"no database, and long enough to be read as one" * 100)

@@ -12,6 +12,8 @@ from gossip.stores.archive import export_chunks, merge, with_stored
 from gossip.stores.loading import load_entries, restore_entries
 from gossip.stores.rows import upsert_entries
 
+pytestmark = pytest.mark.slow
+
 COUNT = 120
 VALUE = b'"%b"' % (b"x" * 130_000)
 KEYS = [f"{number:03}" for number in range(COUNT)]

@@ -41,6 +41,7 @@ def test_discarded_tombstone_is_stored_as_hash_unless_signed(either: str) -> Non
     assert (found, found.timestamp, found.signature) == (SIGNED, 7, SIGNED.signature)
 
 
+@pytest.mark.slow
 def test_oldest_tombstone_hashes_are_deleted_when_storage_limit_is_reached(
     either: str, monkeypatch
 ) -> None:

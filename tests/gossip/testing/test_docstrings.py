@@ -12,6 +12,8 @@ from django.dispatch import Signal
 from gossip import services, signals, testing
 from tests.support.child_process import ROOT
 
+pytestmark = pytest.mark.slow
+
 REFERENCE = ROOT / "docs/reference/api.rst"
 EXPORTS = {name: getattr(module, name) for module in (services, testing) for name in module.__all__}
 FUNCTIONS = {name: export for name, export in EXPORTS.items() if inspect.isfunction(export)}

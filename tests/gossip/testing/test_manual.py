@@ -11,6 +11,7 @@ from tests.support.child_process import checkout_environment, run_python
 from tests.support.docs.manual import code_blocks, named_python_files, text_of
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "count"),
     [("-p pytest_django.plugin --ds shop", 4), ("test_tills.py", 2)],

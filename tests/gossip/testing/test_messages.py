@@ -85,6 +85,7 @@ def leave_a_query_behind() -> None:
     services.ask("wanted", None, wait=300).close()
 
 
+@pytest.mark.slow
 def test_sync_listener_skips_query_that_expired_while_queued() -> None:
     with services.listen(wait=20) as messages:
         leave_a_query_behind()
@@ -96,6 +97,7 @@ def test_sync_listener_skips_query_that_expired_while_queued() -> None:
     assert wanted.deadline == pytest.approx((time.time() + 300) * 1000, abs=20_000)
 
 
+@pytest.mark.slow
 async def test_async_listener_skips_query_that_expired_while_queued() -> None:
     async with services.alisten() as messages:
         await asyncio.to_thread(leave_a_query_behind)
@@ -104,6 +106,7 @@ async def test_async_listener_skips_query_that_expired_while_queued() -> None:
         assert (await anext(messages)).key == "wanted"
 
 
+@pytest.mark.slow
 def test_closing_listener_unblocks_waiting_thread() -> None:
     messages = services.listen()
     with ThreadPoolExecutor() as pool:
@@ -175,6 +178,7 @@ def test_invalid_input_sends_nothing(
     assert (fault.value.reason, node.sent) == (reason, [])
 
 
+@pytest.mark.slow
 async def test_listener_receives_burst_of_10000_messages_and_key_watch_still_works() -> None:
     async with services.alisten() as messages, services.watch() as changes:
         for start in range(0, 10_000, 500):

@@ -23,11 +23,13 @@ def test_pytest11_entry_point_loads_plugin() -> None:
     assert EntryPoint(name, value, "pytest11").load() is testing_plugin
 
 
+@pytest.mark.slow
 def test_importing_plugin_does_not_import_django_or_node_modules() -> None:
     loaded = run_python("-c", LOADED)
     assert loaded.stdout == "['gossip', 'gossip.testing_plugin', 'gossip.version']\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("package", ["gossip", "gossipnode"])
 def test_no_assert_rewrite_warning_if_package_is_imported_before_pytest(package: str) -> None:
     """Every package in a pytest plugin's distribution is marked for assertion rewriting.

@@ -8,6 +8,8 @@ import pytest
 from tests.support.marks import mostly_full
 from tests.support.sites.temporary_projects import Project
 
+pytestmark = pytest.mark.slow
+
 SETTINGS = """
 DEBUG = True
 DATABASES["default"]["TEST"] = {"NAME": str(BASE_DIR / "test.db")}

@@ -154,6 +154,7 @@ async def test_close_frame_follows_earlier_frames_and_second_close_is_ignored() 
         assert link.codes == [1000]
 
 
+@pytest.mark.slow
 async def test_close_times_out_if_peer_does_not_respond() -> None:
     connected: list[ServerConnection] = []
 
@@ -169,6 +170,7 @@ async def test_close_times_out_if_peer_does_not_respond() -> None:
         assert link.codes == [4413]
 
 
+@pytest.mark.slow
 async def test_message_over_size_limit_closes_connection() -> None:
     async def state(connection: ServerConnection) -> None:
         await connection.send("x" * MESSAGE_LIMIT)

@@ -45,6 +45,7 @@ async def test_unresponsive_address_does_not_delay_connecting_to_another() -> No
                 assert time.monotonic() - began < 3
 
 
+@pytest.mark.slow
 async def test_unresponsive_address_does_not_delay_fetch() -> None:
     async with http_peer(sized(b"{}")) as peer:
         with silent(THERE, peer.port):
@@ -127,6 +128,7 @@ async def test_unresolvable_host_error_includes_cause(host: str, cause: str) -> 
     assert refused.refused is False
 
 
+@pytest.mark.slow
 async def test_connect_timeout_error_includes_duration() -> None:
     port = free_port()
     with silent(THERE, port):

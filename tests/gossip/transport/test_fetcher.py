@@ -164,6 +164,7 @@ async def test_endless_body_is_aborted_at_size_limit(head: bytes, endless: bytes
         await asyncio.wait_for(peer.gone.wait(), DEADLINE)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("said", "endless"),
     [
@@ -207,6 +208,7 @@ async def test_cancelled_fetch_closes_connection() -> None:
         await asyncio.wait_for(peer.gone.wait(), DEADLINE)
 
 
+@pytest.mark.slow
 async def test_parsing_many_small_chunks_yields_to_event_loop() -> None:
     turns = 0
 

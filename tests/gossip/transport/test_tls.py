@@ -281,6 +281,7 @@ INVALID = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", INVALID)
 async def test_invalid_certificate_chain_is_reported_and_does_not_replace_valid_chain(
     tmp_path: Path, fault: str
@@ -303,6 +304,7 @@ def test_misordered_certificate_chain_error_mentions_wrong_order(tmp_path: Path)
             load()
 
 
+@pytest.mark.slow
 async def test_expiring_certificate_is_logged_once_and_reported_until_renewed(
     tmp_path: Path,
 ) -> None:
@@ -328,6 +330,7 @@ def test_certificate_that_only_openssl_can_parse_is_used_with_warning(own: Path)
     assert detail.startswith(f"Can't read the expiry date of the certificate in {own}, ")
 
 
+@pytest.mark.slow
 def test_expiring_client_certificate_appears_in_health_and_node_stays_ready(
     tmp_path: Path,
 ) -> None:

@@ -22,6 +22,7 @@ def test_only_invisible_or_ambiguous_characters_are_escaped(key: str, shown: str
     assert visible(key) == shown
 
 
+@pytest.mark.slow
 @given(st.lists(st.sampled_from(["\\", "u", "000a", "d800", " ", "\n"]) | st.text()).map("".join))
 def test_unescaping_an_escaped_key_returns_the_original(key: str) -> None:
     assert visible(key).isprintable()

@@ -25,6 +25,7 @@ def test_ordinary_path_of_missing_file_is_not_redacted(tmp_path, missing):
     assert named_file("FILE", tmp_path / missing) == f"FILE={tmp_path / missing}"
 
 
+@pytest.mark.slow
 def test_random_tokens_are_redacted(tmp_path):
     rng = Random(1)
     for _ in range(2_000):

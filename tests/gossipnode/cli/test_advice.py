@@ -18,6 +18,8 @@ from tests.support.nodes.node_process import NodeProcess, started
 from tests.support.nodes.shared_node import url
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 
 def unwrapped(text):
     return " ".join(text.split())

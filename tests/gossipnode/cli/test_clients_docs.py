@@ -35,6 +35,7 @@ def test_keys_page_commands_print_documented_output(node: NodeProcess, tmp_path:
             shell.run(command)
 
 
+@pytest.mark.slow
 def test_keys_page_python_examples_print_documented_output(node: NodeProcess) -> None:
     for program in PROGRAMS:
         run_python_example(program, {"GOSSIP_URL": url(node)})

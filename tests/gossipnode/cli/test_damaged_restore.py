@@ -14,6 +14,8 @@ from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.shared_node import url
 
+pytestmark = pytest.mark.slow
+
 SOUND = {f"k/{number}": number for number in range(FEW + 1)} | {"k/few/sound": 1}
 BAD = "k/few/bad"
 

@@ -26,6 +26,7 @@ class Installed(NodeProcess):
         )
 
 
+@pytest.mark.slow
 def test_run_backup_export_and_import_work_without_checkout(tmp_path: Path) -> None:
     port = free_port()
     node = Installed(port, tmp_path / "node", settings={"GOSSIP_URL": f"http://localhost:{port}"})
@@ -47,6 +48,7 @@ def test_run_backup_export_and_import_work_without_checkout(tmp_path: Path) -> N
     assert "imported 1 entries" in imported.errors
 
 
+@pytest.mark.slow
 def test_subcommands_key_and_identity_and_simulate_print_results(script: Script) -> None:
     assert read_key(script("key").output.strip()) is not None
     assert len(script("identity").output.split()) == 2
@@ -77,6 +79,7 @@ def test_invalid_option_prints_one_line_error(
     assert len(errors.splitlines()) == 1
 
 
+@pytest.mark.slow
 def test_invalid_setting_prints_one_line_error(script: Script) -> None:
     wrong = Script("", script.directory, PORT="x")("run")
     assert (wrong.code, len(wrong.errors.splitlines())) == (1, 1)

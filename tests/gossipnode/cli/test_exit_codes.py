@@ -36,6 +36,7 @@ def test_client_errors_map_to_exit_codes(error: type[ClientError], code: int) ->
     assert failure.value.code == code
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "code"), [("set k 1", 7), ("delete k", 7), ("send orders 1", 7), ("get k", 5)]
 )

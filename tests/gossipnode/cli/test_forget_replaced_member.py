@@ -7,6 +7,8 @@ from tests.support.nodes.cluster import Cluster
 from tests.support.nodes.shared_node import url
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(("status", "cleanup"), [("inactive", "60000"), ("absent", "1000")])
 def test_forget_picks_stopped_member_instead_of_running_namesake(tmp_path, status, cleanup):

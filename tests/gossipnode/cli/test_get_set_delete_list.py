@@ -9,6 +9,8 @@ from tests.support.clients.cli_process import Ended, Script, on_terminal
 from tests.support.network.closed_port import CLOSED
 from tests.support.nodes.node_process import NodeProcess
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("text", ["", '{"a": 1.10}', "$(id) `id` ü\n\x1b"])
 def test_get_prints_string_exactly_as_set(script: Script, node: NodeProcess, text: str) -> None:

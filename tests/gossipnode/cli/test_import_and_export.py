@@ -21,6 +21,8 @@ from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.shared_node import url
 
+pytestmark = pytest.mark.slow
+
 LATER = 4_000_000_000_000
 Run = Callable[..., Ended]
 

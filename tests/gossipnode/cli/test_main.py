@@ -24,6 +24,7 @@ def loaded(script: Script, *arguments: str) -> set[str]:
     return set(done.stderr.split())
 
 
+@pytest.mark.slow
 def test_commands_do_not_import_unneeded_packages(script: Script, node: NodeProcess) -> None:
     node.client.set("quick", 1)
     assert {"django", "httpx"} & loaded(script, "--version") == set()
@@ -32,6 +33,7 @@ def test_commands_do_not_import_unneeded_packages(script: Script, node: NodeProc
     assert {"typer", "pydantic", "click", "rich"} & loaded(script, "get", "quick") == set()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("key", ["plain/a", "plain/none", "", "plain/\x1b ü", "k" * 5000])
 def test_get_fast_path_gives_same_result_as_full_parser(
     script: Script, node: NodeProcess, key: str
@@ -50,6 +52,7 @@ def test_pyproject_script_entry_point_is_main() -> None:
     assert getattr(import_module(module), name) is main
 
 
+@pytest.mark.slow
 def test_help_and_version_are_printed(script: Script) -> None:
     assert script("--version") == Ended(0, f"{__version__}\n")
     assert script().output == script("--help").output
@@ -95,6 +98,7 @@ def test_invalid_arguments_print_one_line_error(
     assert errors.count("\n") == 1
 
 
+@pytest.mark.slow
 def test_full_disk_on_stdout_prints_one_line_error(script: Script, node: NodeProcess) -> None:
     node.client.set("full", 1)
     with Path("/dev/full").open("w") as full:
@@ -102,6 +106,7 @@ def test_full_disk_on_stdout_prints_one_line_error(script: Script, node: NodePro
     assert done.stderr == "gossipnode: No space left on device\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("typed", "offered"),
     [

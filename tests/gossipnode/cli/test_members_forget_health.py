@@ -11,6 +11,8 @@ from tests.support.nodes.cluster import Cluster
 from tests.support.nodes.shared_node import url
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 
 def test_members_lists_both_nodes_and_health_fails_after_peer_stops(tmp_path: Path) -> None:
     with Cluster(tmp_path, 2) as cluster:

@@ -7,6 +7,8 @@ import pytest
 from tests.support.clients.cli_process import Script
 from tests.support.nodes.shared_node import url
 
+pytestmark = pytest.mark.slow
+
 
 class Target:
     """Imports into a running node or a local database, under a prefix that only one test uses."""

@@ -4,12 +4,16 @@ import json
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+import pytest
+
 from gossipnode.client import Client
 from tests.support.child_process import Process
 from tests.support.clients.cli_process import Ended, Script
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.shared_node import url
 from tests.support.waiting import DEADLINE
+
+pytestmark = pytest.mark.slow
 
 
 @contextmanager

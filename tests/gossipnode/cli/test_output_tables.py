@@ -36,6 +36,7 @@ def test_member_cells_are_never_split_at_any_terminal_width(draw: Draw) -> None:
         assert len(shown.splitlines()) == (2 if width >= 127 else 4), width
 
 
+@pytest.mark.slow
 def test_wrapped_keys_and_values_lose_no_characters(draw: Draw) -> None:
     for width in range(1, 140):
         shown, errors = draw(width, ("KEY", "VALUE"), [("鍵" * 40 + "k", "v" * CELL), ("k", "v")])

@@ -28,6 +28,7 @@ def test_printable_unicode_is_not_escaped() -> None:
     assert as_json(["ü"]) == '["ü"]'
 
 
+@pytest.mark.slow
 def test_commands_escape_control_characters_on_terminal(
     node: NodeProcess,
 ) -> None:
@@ -51,6 +52,7 @@ def test_commands_escape_control_characters_on_terminal(
         assert [control for control in OBEYED if control in shown] == []
 
 
+@pytest.mark.slow
 def test_exports_and_file_errors_are_escaped_on_terminal_but_not_in_pipe(node, tmp_path):
     node.client.set(f"exported/{HOSTILE}", HOSTILE)
     local = Script("", tmp_path, GOSSIP_DATA_DIR=str(node.data_dir))
@@ -66,6 +68,7 @@ def test_exports_and_file_errors_are_escaped_on_terminal_but_not_in_pipe(node, t
     assert "\u009b2J" in local("export", "-").output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", [["set"], ["send"], ["ask", "--wait", "0.1"]])
 def test_parse_warns_once_about_rounding_and_duplicate_field(
     script: Script, command: list[str]

@@ -11,6 +11,8 @@ from tests.support.nodes.cluster import with_key
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.shared_node import url
 
+pytestmark = pytest.mark.slow
+
 KEY = f"@0x{'ab' * 32}/status"
 UNSIGNED = json.dumps(
     [

@@ -31,6 +31,7 @@ def test_hint_is_printed_only_for_prefixes(command, hints, capfd):
     assert capfd.readouterr().err.count(HINT) == hints
 
 
+@pytest.mark.slow
 def test_star_still_matches_literal_asterisk(script):
     assert script("set", "star/*a", "1").code == 0
     listed = script("list", "star/*")
@@ -38,6 +39,7 @@ def test_star_still_matches_literal_asterisk(script):
     assert HINT in listed.errors
 
 
+@pytest.mark.slow
 def test_local_export_prints_hint_once(node, tmp_path):
     local = Script(url(node), tmp_path, GOSSIP_DATA_DIR=str(node.data_dir))
     exported = local("export", "-", "--prefix", "flags/*")

@@ -12,6 +12,8 @@ from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.shared_node import url
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def command(tmp_path):

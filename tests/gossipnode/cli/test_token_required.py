@@ -2,10 +2,14 @@
 
 from pathlib import Path
 
+import pytest
+
 from tests.support.clients.cli_process import Script
 from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.shared_node import url
+
+pytestmark = pytest.mark.slow
 
 
 def test_token_is_read_from_option_or_environment(tmp_path: Path) -> None:

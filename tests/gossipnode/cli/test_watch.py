@@ -21,6 +21,8 @@ from tests.support.clients.cli_process import COMMAND, Script
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 
 @contextmanager
 def waiting(script: Script, node: NodeProcess, *arguments: str) -> Iterator[Process]:

@@ -32,6 +32,7 @@ def test_debouncer_discards_incomplete_initial_values_on_error() -> None:
         next(Debouncer(str, 60, held=True).of(changes()))
 
 
+@pytest.mark.slow
 def test_debouncer_flushes_during_continuous_changes() -> None:
     seen: list[list[str]] = []
     changes = itertools.takewhile(lambda _: not seen, itertools.repeat("a"))

@@ -14,6 +14,8 @@ from django.utils.functional import SimpleLazyObject, lazystr
 from gossipnode.client import BadRequest, Client, Unreachable, Write
 from tests.support.nodes.shared_node import url
 
+pytestmark = pytest.mark.slow
+
 ID = str(UUID(int=7))
 MINUTE = timedelta(minutes=1)
 

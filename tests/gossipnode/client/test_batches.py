@@ -24,6 +24,7 @@ from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.shared_node import url
 
 
+@pytest.mark.slow
 def test_batch_is_atomic(client: Client) -> None:
     null, short, nothing = client.batch(
         [Write("all/a", None), Write("all/b", 2, ttl=600), Write("all/none", delete=True)]
@@ -37,6 +38,7 @@ def test_batch_is_atomic(client: Client) -> None:
     assert client.batch([]) == []
 
 
+@pytest.mark.slow
 def test_delete_prefix_deletes_more_keys_than_fit_in_one_batch(client: Client) -> None:
     client.set("old", "stays")
     for writes in in_batches(Write(f"old/{number}", number) for number in range(1_001)):

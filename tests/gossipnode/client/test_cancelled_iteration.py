@@ -12,6 +12,7 @@ from gossipnode.client import AsyncClient, BadRequest
 from tests.support.nodes.shared_node import url
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", ["watch", "watch_members"])
 async def test_read_after_timeout_raises_until_watch_is_closed(node, method):
     async with AsyncClient(url(node)) as client:

@@ -24,6 +24,7 @@ from tests.support.nodes.shared_node import url
 from tests.support.waiting import DEADLINE
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "value", [None, False, 0, "", "text", 1.5, [1, [2]], {"a": {"b": None}}, "\x1b[31m ü 𝄞"]
 )
@@ -33,6 +34,7 @@ def test_get_returns_value_that_was_set(client: Client, value: object) -> None:
     assert client.get("value") == Entry("value", value, written.version)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "key", ["a/b", "/", "a/", ".", "..", "...", "a b?c#d%2Fe+f", "ü𝄞", "\x1b[31m\n", "k" * 512]
 )
@@ -87,6 +89,7 @@ def many(node: NodeProcess) -> list[str]:
     return keys
 
 
+@pytest.mark.slow
 def test_entries_returns_all_pages_in_order(client: Client, many: list[str]) -> None:
     assert [(entry.key, entry.value) for entry in client.entries("many/")] == [
         (key, key) for key in many
@@ -130,6 +133,7 @@ def test_invalid_key_value_or_ttl_raises_bad_request_with_reason(client: Client)
         client.set("bad", 1, ttl=-1)
 
 
+@pytest.mark.slow
 def test_wait_returns_existing_value_or_times_out(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -144,12 +148,14 @@ def test_wait_returns_existing_value_or_times_out(
         client.wait("present", newer_than=present.version, within=0.2)
 
 
+@pytest.mark.slow
 def test_wait_ignores_longer_key_with_same_prefix(client: Client) -> None:
     client.set("alike/2", 1)
     with pytest.raises(WaitTimeout):
         client.wait("alike", within=0.2)
 
 
+@pytest.mark.slow
 def test_calls_to_closed_port_raise_unreachable(connect: Connect) -> None:
     client = connect(f"http://127.0.0.1:{CLOSED}")
     for ask in (
@@ -172,6 +178,7 @@ def test_wrong_url_path_raises_error_that_includes_path(
             ask()
 
 
+@pytest.mark.slow
 def test_client_works_without_django(node: NodeProcess) -> None:
     program = (
         "import sys; sys.modules['django'] = None\n"

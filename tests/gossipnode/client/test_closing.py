@@ -18,6 +18,8 @@ from tests.support.nodes.shared_node import url
 from tests.support.servers.certificate import certified
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.slow
+
 PROMPTLY = 3.0
 """The seconds within which a stream must end after `close()`, well below its own timeouts."""
 

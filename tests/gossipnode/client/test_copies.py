@@ -54,6 +54,7 @@ def result_of(kind: str, key: str) -> dict[str, str]:
     return {} if kind.startswith("delete") else {key: "new"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", WRITES)
 def test_write_reaches_requested_number_of_replicas_or_rejects_impossible_number(
     cluster: Cluster, connect: Connect, kind: str, request: pytest.FixtureRequest

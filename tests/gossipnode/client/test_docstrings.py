@@ -12,6 +12,8 @@ from gossipnode.client import AsyncClient, Client
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.shared_node import url
 
+pytestmark = pytest.mark.slow
+
 METHODS = {
     method.__qualname__: method
     for kind in (Client, AsyncClient)

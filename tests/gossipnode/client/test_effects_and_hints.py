@@ -151,6 +151,7 @@ def test_hint_of_node_is_in_traceback_and_survives_pickling(connect, node):
     assert traceback.format_exception_only(error)[-1] == f"{HINTS['copies']}\n"
 
 
+@pytest.mark.slow
 def test_delete_prefix_has_unknown_effect_only_after_deleting_some_keys(connect, node):
     client = connect(url(node))
     client.batch(Write(f"partly/{number}", 1) for number in range(batches.KEYS))

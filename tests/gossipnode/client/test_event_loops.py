@@ -27,6 +27,7 @@ def with_asgiref(function, *arguments):
     return async_to_sync(function)(*arguments)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("run", [with_asyncio, with_asgiref])
 def test_client_works_in_successive_loops_and_closes_sockets(node, run):
     client, before = AsyncClient(url(node)), open_descriptors()
@@ -38,6 +39,7 @@ def test_client_works_in_successive_loops_and_closes_sockets(node, run):
         run(client.get, "loops")
 
 
+@pytest.mark.slow
 def test_limit_on_concurrent_requests_works_in_each_loop(node):
     client = AsyncClient(url(node))
 
@@ -71,6 +73,7 @@ def test_close_reaches_loop_that_is_not_running(node):
     assert open_descriptors() <= before
 
 
+@pytest.mark.slow
 async def test_client_that_is_dropped_closes_sockets(node):
     before = open_descriptors()
     await AsyncClient(url(node)).get("missing")
@@ -84,6 +87,7 @@ def test_client_that_is_dropped_as_loop_ends_closes_sockets(node):
     assert open_descriptors() <= before
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::ResourceWarning")
 def test_loops_closed_without_shutdown_do_not_keep_sockets(node):
     client, before = AsyncClient(url(node)), open_descriptors()

@@ -14,6 +14,8 @@ from tests.support.nodes.cluster import Cluster
 from tests.support.nodes.shared_node import url
 from tests.support.waiting import DEADLINE, eventually
 
+pytestmark = pytest.mark.slow
+
 DEAD = f"http://127.0.0.1:{CLOSED}"
 
 

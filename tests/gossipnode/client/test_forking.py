@@ -6,6 +6,8 @@ from tests.support.child_process import run_python
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import DEADLINE
 
+pytestmark = pytest.mark.slow
+
 PROGRAM = """
 import asyncio, os, sys, traceback
 from gossipnode.client import AsyncClient, Client

@@ -145,6 +145,7 @@ def test_listener_skips_query_that_expires_while_caller_is_busy(
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pause", [0.01, 10])
 @pytest.mark.parametrize("at_node", [-3_600, -6, 0, 6, 3_600])
 @pytest.mark.parametrize("at_client", [-3_600, -6, 0, 6, 3_600])

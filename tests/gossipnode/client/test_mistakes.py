@@ -75,6 +75,7 @@ def test_batch_without_write_objects_shows_write(connect, server, writes):
         services.batch(writes)
 
 
+@pytest.mark.slow
 def test_hint_for_invalid_query_does_not_assume_body(node):
     response = httpx.get(f"{url(node)}/gossip/state?limit=many", trust_env=False)
     assert response.json()["reason"] == "invalid"

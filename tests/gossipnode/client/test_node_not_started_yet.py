@@ -16,6 +16,8 @@ from tests.support.nodes.node_process import NodeProcess, started
 from tests.support.nodes.shared_node import url
 from tests.support.waiting import DEADLINE, eventually
 
+pytestmark = pytest.mark.slow
+
 STREAMS: dict[str, Callable[[Client], object]] = {
     "watch": lambda client: next(client.watch("k", current=True)),
     "members": lambda client: next(client.watch_members(current=True)),

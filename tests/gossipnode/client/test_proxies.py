@@ -114,6 +114,7 @@ def test_only_urls_outside_no_proxy_ip_range_use_proxy(monkeypatch, connect, ser
     assert [each.path.partition("/gossip")[0] for each in other_server.requests] == [proxied]
 
 
+@pytest.mark.slow
 def test_command_does_not_send_token_to_bypassed_proxy(server, other_server):
     # 0.0.0.1/8 is a range that contains the server's address without naming it.
     variables = {"http_proxy": other_server.url, "no_proxy": "0.0.0.1/8", "GOSSIP_TOKEN": "secret"}

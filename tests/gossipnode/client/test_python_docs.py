@@ -1,9 +1,13 @@
 """Runs the examples in docs/reference/python.md."""
 
+import pytest
+
 from tests.support.docs.manual import code_blocks, text_of
 from tests.support.docs.manual_shell import run_python_example
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.shared_node import url
+
+pytestmark = pytest.mark.slow
 
 PROGRAMS = code_blocks(text_of("docs/reference/python.md"), "python")
 

@@ -23,6 +23,8 @@ from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.shared_node import url
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(params=[None, client.Client, Waited], ids=["services", "Client", "AsyncClient"])
 def api(request: pytest.FixtureRequest, node: NodeProcess) -> Iterator[SimpleNamespace]:

@@ -18,6 +18,8 @@ from gossipnode.client.watch_targets import KeysTarget
 from tests.gossipnode.client.responses import URL, answer
 from tests.gossipnode.client.virtual import Clock
 
+pytestmark = pytest.mark.slow
+
 USES = {
     "get": lambda client: client.get("k"),
     "set": lambda client: client.set("k", 1),

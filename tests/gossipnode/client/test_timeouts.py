@@ -7,6 +7,8 @@ import pytest
 from gossipnode.client import Unavailable, Unreachable, WaitTimeout, retry
 from gossipnode.client.retry import TIMEOUT
 
+pytestmark = pytest.mark.slow
+
 
 def test_wait_observes_time_limit_while_listing_hangs(connect, server):
     server.is_frozen, server.frozen_path = True, "/state"

@@ -14,6 +14,8 @@ from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.shared_node import url
 from tests.support.waiting import DEADLINE
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def own(tmp_path: Path) -> Iterator[NodeProcess]:

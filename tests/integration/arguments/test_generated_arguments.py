@@ -15,8 +15,6 @@ from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import DEADLINE
 
-pytestmark = pytest.mark.quick
-
 
 @pytest.mark.full
 @pytest.mark.parametrize(

@@ -5,7 +5,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.marks import mostly_full
 from tests.support.nodes.cluster import Cluster
 from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
 from tests.support.nodes.node_process import Launch
@@ -17,7 +16,14 @@ pytestmark = pytest.mark.quick
 EXIT_CODES = {Launch.RUNGOSSIP: 0, Launch.DAPHNE: 0, Launch.UVICORN: -signal.SIGTERM}
 
 
-@pytest.mark.parametrize("launch", mostly_full(Launch, quick=2))
+@pytest.mark.parametrize(
+    "launch",
+    [
+        pytest.param(Launch.RUNGOSSIP, marks=pytest.mark.slow),
+        Launch.DAPHNE,
+        pytest.param(Launch.UVICORN, marks=pytest.mark.full),
+    ],
+)
 def test_node_joins_replicates_stops_and_rejoins_with_every_launch_method(
     tmp_path: Path, launch: Launch
 ) -> None:

@@ -22,8 +22,6 @@ from tests.support.nodes.syncing_node import catching_up
 from tests.support.sites.example_site import Instance, Server, copy
 from tests.support.waiting import eventually
 
-pytestmark = pytest.mark.quick
-
 
 def manage(site: Path, *arguments: str, **environ: str) -> str:
     """Run a command of the project, assert that it succeeds and return its output."""

@@ -47,6 +47,7 @@ def test_legacy_node_data_is_fetched_on_join() -> None:
     assert fetches(subject.wait(1.0)) == [STATE]
 
 
+@pytest.mark.slow
 def test_legacy_data_is_refetched_only_after_change_and_at_most_once_per_poll_interval() -> None:
     subject = known(count=1)
     assert fetches(alive(subject, 600, 1)) == []

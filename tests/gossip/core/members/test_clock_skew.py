@@ -203,6 +203,7 @@ def clock_warnings(subject, skew, seconds):
     return [notice.detail for notice in notices if notice.kind is NoticeKind.CLOCK_DIFFERS]
 
 
+@pytest.mark.slow
 def test_wrong_clock_is_logged_once_per_hour():
     subject = with_skews(0)
     assert clock_warnings(subject, 0, 30) == []

@@ -84,6 +84,7 @@ def every_row() -> list[Entry]:
     return made
 
 
+@pytest.mark.slow
 def test_member_table_is_independent_of_order_in_which_updates_arrive() -> None:
     rng, each = Random(1), every_row()
     ends = []

@@ -11,6 +11,8 @@ from tests.support.core.failure_detection import probing, spoken
 from tests.support.core.frames import endpoint, entry, exchange, record, row, sync
 from tests.support.core.member_table import deliver_rows, pushed_rows
 
+pytestmark = pytest.mark.slow
+
 PEERS = {f"p{link:02}": link for link in range(1, 34)}
 SENDER = "p17"
 

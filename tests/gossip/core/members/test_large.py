@@ -29,6 +29,8 @@ from tests.support.core.member_table import (
     suspicion,
 )
 
+pytestmark = pytest.mark.slow
+
 FULL_MESH_DEGREE = Limits().full_mesh
 HOUR = 3_600_000
 

@@ -63,6 +63,7 @@ def test_lost_member_is_listed_for_three_days_across_restarts(member: Entry) -> 
     assert restarted([kept(member)], 3 * DAY + MINUTE)[0].statuses() == {}
 
 
+@pytest.mark.slow
 def test_expired_stored_member_is_dialed_for_one_hour_then_forgotten() -> None:
     subject, effects = restarted([kept(death("x"))], YEAR)
     assert not forgotten(alone(subject, effects, LEAST_SEARCH - 30))
@@ -79,6 +80,7 @@ def test_expired_stored_member_is_still_dialed_after_another_peer_joins() -> Non
     assert endpoint("x") in dials(alone(subject, [], 30))
 
 
+@pytest.mark.slow
 def test_expired_stored_member_that_rejoins_is_not_forgotten() -> None:
     subject, effects = restarted([kept(death("x"))], YEAR)
     alone(subject, effects, LEAST_SEARCH - 30)
@@ -87,6 +89,7 @@ def test_expired_stored_member_that_rejoins_is_not_forgotten() -> None:
     assert subject.statuses() == {"x": "active"}
 
 
+@pytest.mark.slow
 def test_hundreds_of_expired_stored_members_are_all_dialed_before_being_forgotten() -> None:
     ids = [f"n{number}" for number in range(300)]
     # At this rate, dialing each member once takes longer than `LEAST_SEARCH`.
@@ -98,6 +101,7 @@ def test_hundreds_of_expired_stored_members_are_all_dialed_before_being_forgotte
     assert max(tries.values()) < 50
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("left", "listed"), [(MINUTE, HOUR), (HOUR + MINUTE, HOUR + MINUTE)])
 def test_restarted_node_without_peers_remembers_lost_member_for_at_least_one_hour(
     left: int, listed: int
@@ -107,6 +111,7 @@ def test_restarted_node_without_peers_remembers_lost_member_for_at_least_one_hou
     assert forgotten(subject.wait(4)) == ["x"]
 
 
+@pytest.mark.slow
 def test_clock_jump_does_not_make_lone_node_forget_lost_member_early() -> None:
     subject, _ = restarted([kept(death("x", WALL + DAY))], 0)
     subject.skew = YEAR
@@ -114,6 +119,7 @@ def test_clock_jump_does_not_make_lone_node_forget_lost_member_early() -> None:
     assert subject.statuses() == {"x": "lost"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("member", "start"),
     [(row("x"), YEAR), (row("x"), -YEAR), (death("x"), -YEAR)],

@@ -153,6 +153,7 @@ def test_failed_dials_cause_no_new_suspicion_between_refutation_and_reconnection
     assert subject.statuses()["x"] == "suspected"
 
 
+@pytest.mark.slow
 def test_unreachable_member_that_stops_announcing_itself_is_eventually_marked_lost() -> None:
     """All the nodes that could reach the member may have failed together with it."""
     subject = broken()
@@ -290,6 +291,7 @@ def test_node_without_endpoint_republishes_record_every_ten_minutes() -> None:
     assert subject.node.stats.refutations == 0
 
 
+@pytest.mark.slow
 def test_member_without_endpoint_is_suspected_thirty_minutes_after_last_announcing_itself() -> None:
     subject = listening()
     deliver_rows(subject, row(record("x", gossip_endpoint=None)))
@@ -363,6 +365,7 @@ def test_member_with_wrong_clock_is_listed_as_active(days: int) -> None:
 # Caches of decoded rows
 
 
+@pytest.mark.slow
 def test_second_pass_over_departed_and_listed_members_verifies_no_signature():
     rows = [row(later("x", by)) for by in range(Limits().gone + 1_000)]
     records = list(map(record_of, rows))

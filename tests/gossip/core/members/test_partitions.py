@@ -25,6 +25,8 @@ from tests.support.core.member_table import (
     verdict,
 )
 
+pytestmark = pytest.mark.slow
+
 FAR = [f"far{number}" for number in range(80)]
 """Enough members that the cluster is a partial mesh, and a node connects to only a few of them."""
 

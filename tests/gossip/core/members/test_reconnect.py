@@ -168,6 +168,7 @@ def test_loopback_address_is_dialed_only_if_learned_from_loopback_peer() -> None
     ]
 
 
+@pytest.mark.slow
 def test_active_but_unreachable_member_is_dialed_about_every_ten_seconds() -> None:
     subject = listening()
     subject.joined(2, "x")
@@ -185,6 +186,7 @@ def test_active_but_unreachable_member_is_dialed_about_every_ten_seconds() -> No
     assert subject.statuses()["x"] == "active"
 
 
+@pytest.mark.slow
 def test_ten_unreachable_members_are_each_dialed_about_every_ten_seconds() -> None:
     subject, effects = among(10)
     for refutation in range(2):
@@ -221,6 +223,7 @@ def test_health_reports_address_of_active_but_unreachable_member() -> None:
 # Random dials
 
 
+@pytest.mark.slow
 def test_unconnected_members_are_dialed_periodically_at_random() -> None:
     """This ensures that every member is monitored, however large the cluster is."""
     subject = crowded(SPARSE_DEGREE)
@@ -248,6 +251,7 @@ def test_member_that_refuses_random_dial_is_suspected() -> None:
 # Lost members
 
 
+@pytest.mark.slow
 def test_lost_members_are_dialed_about_once_per_second_across_whole_cluster() -> None:
     subject = crowded(9)
     deliver_rows(subject, *(death(f"lost{number}") for number in range(5)), link=1)
@@ -377,6 +381,7 @@ def test_surplus_connections_to_nat_peers_are_closed_only_if_local_node_is_behin
     assert bool(closed(subject.wait(15.0))) == prunes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("members", "least", "most"), [(1, 50, 200), (20, 5, 20)])
 def test_retry_rate_for_failing_bootstrap_peer_decreases_with_cluster_size(
     members, least, most
@@ -403,6 +408,7 @@ def joined_to_bootstrap_peer() -> Subject:
     return subject
 
 
+@pytest.mark.slow
 def test_bootstrap_peer_that_left_is_reported_once_until_it_fails_differently() -> None:
     subject = joined_to_bootstrap_peer()
     deliver_rows(subject, row(later("x", left=WALL + GONE)))

@@ -91,6 +91,7 @@ def test_node_ignores_failure_report_about_its_earlier_incarnation() -> None:
     assert subject.own().incarnation == WALL + 1
 
 
+@pytest.mark.slow
 def test_node_refutes_at_most_once_per_second() -> None:
     subject = listening()
     for _ in range(100):

@@ -156,6 +156,7 @@ def test_ack_delayed_by_large_frame_is_not_treated_as_packet_loss() -> None:
     assert not subject.node._context.lossy
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("full", [True, False])
 def test_steady_traffic_in_large_cluster_causes_few_pings_and_congestion_reports(
     full: bool,

@@ -22,6 +22,7 @@ def many(count: int) -> list[PeerRecord]:
     return [record(f"n{number}") for number in range(count)]
 
 
+@pytest.mark.slow
 def test_restarted_node_dials_only_one_unresponsive_stored_member_per_second() -> None:
     subject, effects = restarted(*many(50))
     counts = []

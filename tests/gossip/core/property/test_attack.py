@@ -1,5 +1,7 @@
 """Short runs of the fuzzers that `make prove-hostile` runs at length."""
 
+import pytest
+
 from gossip.core.replica.digests import PARTS, Root
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.fields import pack
@@ -8,6 +10,8 @@ from tests.gossip.core.property.attack import Attack
 from tests.gossip.core.property.handshakes import attack_first_joins, attack_handshakes
 from tests.support.core.core_harness import kinds
 from tests.support.core.frames import exchange, root
+
+pytestmark = pytest.mark.slow
 
 
 def test_node_survives_thousands_of_mutated_frames() -> None:

@@ -1,5 +1,6 @@
 """Property tests of the queue of entries that are waiting to be sent to each peer."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -9,6 +10,8 @@ from gossip.core.replica.broadcast import BroadcastQueue
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
 from tests.gossip.core.property.strategies import entries
+
+pytestmark = pytest.mark.slow
 
 links = st.integers(1, 3).map(LinkId)
 

@@ -3,6 +3,7 @@
 from random import Random
 
 import msgspec
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import Raw
@@ -35,6 +36,8 @@ from gossip.core.wire.messages import (
 )
 from tests.gossip.core.property.strategies import received, texts, value_texts
 from tests.support.core.core_harness import config
+
+pytestmark = pytest.mark.slow
 
 LIMITS = Limits(depth=64)
 KEY = NodeKey(b"k" * 32)

@@ -3,6 +3,7 @@
 `Subject` checks every frame that the node sends: its size, its JSON, and that the link is open.
 """
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -11,6 +12,8 @@ from gossip.core.limits import Limits
 from tests.gossip.core.property.strategies import received
 from tests.support.core.core_harness import Subject
 from tests.support.core.frames import join
+
+pytestmark = pytest.mark.slow
 
 _LINKS = (1, 2, 3, 4, 5)
 """The link IDs. Links 1 and 5 have native peers, and 2 has a legacy peer. The node opened link 3.

@@ -1,10 +1,13 @@
 """When two nodes have several links to each other, both choose the same link to keep."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from gossip.core.events import Instant, LinkId
 from gossip.core.links import Links
+
+pytestmark = pytest.mark.slow
 
 NOW = Instant(1.0, 1)
 

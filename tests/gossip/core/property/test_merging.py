@@ -1,5 +1,6 @@
 """Merging keeps the winning entry, regardless of the order and repetition of the entries."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -8,6 +9,8 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
 from tests.gossip.core.property.strategies import entries
 from tests.support.core.frames import state_of
+
+pytestmark = pytest.mark.slow
 
 
 def contents(state: StateMap) -> tuple[list[Entry], Root, int]:

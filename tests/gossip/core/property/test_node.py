@@ -7,6 +7,7 @@ both valid and garbled frames.
 from collections import Counter, deque
 
 import msgspec
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import (
@@ -24,6 +25,8 @@ from gossip.core.replica.entries import MAX_VERSION, MOST_AHEAD, Entry
 from tests.gossip.core.property.strategies import received, small_values
 from tests.support.core.core_harness import Subject, closed, commits, replies, stored
 from tests.support.core.frames import WALL, Frame, heartbeat, join, legacy_join, message, sync
+
+pytestmark = pytest.mark.slow
 
 SKEW = 300.0
 PEERS = {"a": join, "b": join, "p": legacy_join}

@@ -40,6 +40,8 @@ from tests.support.core.frames import (
     wire,
 )
 
+pytestmark = pytest.mark.slow
+
 LINK = LinkId(1)
 STEPS = 1_500
 NAMES = "0xone", "0xtwo"

@@ -3,6 +3,7 @@
 import json
 from typing import Any
 
+import pytest
 import rfc8785
 from hypothesis import given
 
@@ -10,6 +11,8 @@ from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
 from gossip.core.replica.canonical_json import canonical, depth_exceeds, normalise
 from tests.gossip.core.property.strategies import value_texts, values
+
+pytestmark = pytest.mark.slow
 
 LIMITS = Limits(value=10**6, depth=64)
 

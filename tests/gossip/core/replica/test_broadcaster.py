@@ -116,6 +116,7 @@ def test_entries_from_peers_are_forwarded_without_batching_delay_in_large_mesh()
         subject.wait(0.02)
 
 
+@pytest.mark.slow
 def test_local_writes_are_rate_limited_when_mixed_with_forwarded_entries() -> None:
     subject, effects = linked_to([f"p{number}" for number in range(34)]), []
     for number in range(400):

@@ -68,6 +68,7 @@ def test_reformatting_numbers_stored_by_older_release_does_not_change_entry_hash
     assert not earlier.ties(later)
 
 
+@pytest.mark.slow
 def test_large_numbers_keep_exponent_if_full_digits_exceed_size_limit() -> None:
     short = b"[" + b",".join([b"1e20"] * (LIMITS.value // 5)) + b"]"
     assert normalise(short, LIMITS) == short

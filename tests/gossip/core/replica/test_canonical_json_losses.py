@@ -50,6 +50,7 @@ def test_duplicate_object_key_is_reported(text: str) -> None:
     assert reasons(text) == ["repeated_name"]
 
 
+@pytest.mark.slow
 def test_integer_is_reported_only_if_rounding_changes_it() -> None:
     rng = random.Random(1)
     numbers = [2**53 + step for step in range(-3, 4)] + [2**60, 2**64, 10**300 + 1]

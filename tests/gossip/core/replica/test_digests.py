@@ -1,5 +1,6 @@
 """Tests that a set's hashes (`Summary`) stay correct as the set changes."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -20,6 +21,7 @@ def summary(*entries: Entry) -> Summary:
     return counted
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.sampled_from("abcde"), st.integers(1, 9)), max_size=30))
 def test_incrementally_updated_summary_equals_rebuilt_summary(
     writes: list[tuple[str, int]],

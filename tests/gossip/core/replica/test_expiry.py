@@ -86,6 +86,7 @@ def test_overwritten_key_is_not_deleted_by_old_expiry() -> None:
     assert held(subject).value == b"2"
 
 
+@pytest.mark.slow
 def test_entry_expired_during_downtime_is_deleted_one_hour_after_restart() -> None:
     subject = Subject(started=False)
     subject.hold(expiring(after=30 * DAY))
@@ -106,6 +107,7 @@ def test_node_with_legacy_peer_deletes_entry_one_minute_after_clock_jumps_past_e
     assert held(subject).deleted
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("linked", [True, False])
 def test_one_fast_clock_in_cluster_does_not_delete_entry_early(linked: bool) -> None:
     subject = Subject()
@@ -196,6 +198,7 @@ def test_conditions_treat_an_expired_key_as_absent(
     assert bool(replies(effects)) != taken
 
 
+@pytest.mark.slow
 def test_rewriting_expiring_key_does_not_leak_memory() -> None:
     subject = Subject()
 

@@ -88,6 +88,7 @@ def results() -> list[tuple[bytes, ...] | str]:
     return [result(text) for text in texts()]
 
 
+@pytest.mark.slow
 def test_json_fast_paths_give_same_output_and_errors_as_slow_path(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -138,6 +139,7 @@ def test_entry_hashes_match_protocol_definition() -> None:
             assert ours == plain_hashes(entry)
 
 
+@pytest.mark.slow
 def test_summary_matches_entries_after_random_merges_and_removals() -> None:
     rng, state = Random(3), StateMap()
     for _ in range(10):

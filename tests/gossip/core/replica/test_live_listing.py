@@ -1,5 +1,6 @@
 """Listing the keys that have a value, and listing all entries while keys are deleted or set."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -10,6 +11,7 @@ texts = st.text("ab\U0010ffff", max_size=3)
 changes = st.tuples(texts.filter(bool), st.sampled_from(["set", "delete", "forget", "outdated"]))
 
 
+@pytest.mark.slow
 @given(st.lists(changes), texts, texts)
 def test_listings_match_linear_scan_after_any_changes(made, prefix, after):
     state, held = StateMap(), {}
@@ -48,6 +50,7 @@ def test_live_listing_does_not_look_up_deleted_keys():
     assert looked_up == kept
 
 
+@pytest.mark.slow
 def test_full_listing_yields_each_key_once_while_keys_are_deleted_and_set_again():
     state, keys = StateMap(), [f"{number:05}" for number in range(4 * PAGE)]
 

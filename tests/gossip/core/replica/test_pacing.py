@@ -8,6 +8,8 @@ from gossip.core.limits import Limits
 from tests.support.core.core_harness import Subject, pushed, pushes
 from tests.support.core.member_table import linked
 
+pytestmark = pytest.mark.slow
+
 SMALL, LARGE = 19, 49
 
 

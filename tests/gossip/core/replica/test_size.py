@@ -33,6 +33,7 @@ print((resident() - before) / state.size)
 """
 
 
+@pytest.mark.slow
 @needs_proc
 @pytest.mark.parametrize(
     ("count", "length"), [(22_000, 10), (10_000, 1_000), (3_000, 10_000), (400, 130_000)]

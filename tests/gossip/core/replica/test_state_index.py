@@ -2,6 +2,7 @@
 
 from itertools import islice
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -19,6 +20,7 @@ def holding(keys: list[str]) -> KeyIndex:
     return index
 
 
+@pytest.mark.slow
 @given(st.lists(texts.filter(bool), unique=True), texts, texts)
 def test_filtering_keys_by_prefix_and_cursor_gives_same_result_as_linear_scan(
     keys: list[str], prefix: str, after: str

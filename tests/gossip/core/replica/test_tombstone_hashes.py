@@ -2,6 +2,7 @@
 
 from hashlib import sha256
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -13,6 +14,7 @@ KEYS = st.sampled_from(["a", "b", "ä", "a\0"])
 VERSIONS = st.integers(1, 5) | st.just(2**53 - 1)
 
 
+@pytest.mark.slow
 @given(
     dropped=st.lists(st.builds(Entry, KEYS, VERSIONS, st.none())),
     most=st.integers(0, 8),

@@ -17,6 +17,8 @@ from gossip.runtime.tasks import cancel
 from tests.support.servers.redis_server import Valkey, replicated
 from tests.support.waiting import DEADLINE, until
 
+pytestmark = pytest.mark.slow
+
 
 class Ears:
     """Counts the announcements that one listener receives."""

@@ -122,6 +122,7 @@ async def test_worker_counts_as_standby_only_after_seeing_active_worker_renew_le
     assert standby.stood_by
 
 
+@pytest.mark.slow
 async def test_slow_response_does_not_make_lease_of_dead_worker_look_renewed(
     server: Valkey, redis: Redis
 ) -> None:
@@ -163,6 +164,7 @@ async def test_worker_can_renew_lease_after_redis_restores_outdated_snapshot(
     assert not await active.renew(b"", 2)
 
 
+@pytest.mark.slow
 async def test_lease_age_is_measured_from_start_of_last_successful_redis_request(
     server: Valkey, clock: Clock, active: Lease
 ) -> None:
@@ -269,6 +271,7 @@ async def test_standby_waits_twice_the_lease_duration_if_lease_key_disappears_ea
     assert await standby.try_acquire()
 
 
+@pytest.mark.slow
 async def test_standby_waits_twice_the_lease_duration_after_redis_outage(
     redis: Redis, server: Valkey, clock: Clock, active: Lease, standby: Lease
 ) -> None:
@@ -287,6 +290,7 @@ async def test_standby_waits_twice_the_lease_duration_after_redis_outage(
     assert await standby.try_acquire()
 
 
+@pytest.mark.slow
 async def test_standby_does_not_acquire_lease_that_expired_while_redis_hung(
     redis: Redis, server: Valkey
 ) -> None:

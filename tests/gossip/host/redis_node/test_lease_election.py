@@ -102,6 +102,7 @@ async def test_other_processes_find_active_worker_and_receive_its_status(world: 
 
 
 # The worker notices the change when it next renews its lease, so a short term saves time.
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "term"), [("lease", "1000"), ("epoch", "1000")], ids=["lease", "epoch"]
 )
@@ -116,6 +117,7 @@ async def test_worker_fails_if_another_worker_overwrites_its_lease_or_epoch_in_r
         await asyncio.wait_for(world.engine.wait_failed(), DEADLINE)
 
 
+@pytest.mark.slow
 async def test_replaced_worker_refuses_reads(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     await world.engine.interface.write("k", b"1")
     upstream = RpcClient(world.find)
@@ -141,6 +143,7 @@ async def test_lost_election_reports_whether_cause_is_other_worker_or_redis(
             assert why in election.why_lost
 
 
+@pytest.mark.slow
 async def test_temporary_database_failure_does_not_count_as_takeover(alias: str) -> None:
     life = await asyncio.to_thread(begin_epoch, "me", 1, alias=alias)
     with capture_logs() as logs:

@@ -172,6 +172,7 @@ async def test_worker_detects_takeover_through_database_while_redis_is_down(
         server.start()
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("long_redis_timeouts")
 async def test_worker_renews_lease_until_another_worker_takes_over(redis: Redis) -> None:
     async def skip_to_next_renewal() -> None:

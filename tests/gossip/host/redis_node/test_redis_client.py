@@ -88,6 +88,7 @@ async def test_connection_error_gives_cause_without_address() -> None:
     assert missing == "the node can't use Redis (its socket doesn't exist)"
 
 
+@pytest.mark.slow
 async def test_call_to_hanging_server_times_out(server: Valkey) -> None:
     async with open_redis(with_password(server.tcp_url)) as redis:
         async with redis_timeout():
@@ -102,6 +103,7 @@ async def test_call_to_hanging_server_times_out(server: Valkey) -> None:
             assert await redis.ping()
 
 
+@pytest.mark.slow
 async def test_redis_timeout_context_manager_raises_after_two_seconds(monkeypatch) -> None:
     # Restore the real timeout, which conftest.py lengthens.
     monkeypatch.setattr("gossip.host.redis.client.CALL_TIMEOUT", CALL_TIMEOUT)
@@ -134,6 +136,7 @@ async def test_readonly_script_error_makes_client_reconnect(server: Valkey) -> N
         assert await redis.client_id() != before
 
 
+@pytest.mark.slow
 async def test_sentinel_client_finds_primary_and_follows_failover(tmp_path: Path) -> None:
     nobody = free_port()
     with replicated(tmp_path, "secret") as (master, replica, sentinel):

@@ -188,6 +188,7 @@ async def test_cancelled_start_leaves_no_server_running(
     assert not is_running(int(started.read_text()))
 
 
+@pytest.mark.slow
 async def test_suspended_server_is_killed_on_stop(data_dir: Path) -> None:
     async with local_redis(data_dir):
         process = await pid(data_dir)

@@ -67,6 +67,7 @@ async def test_member_change_is_cached_without_waiting_for_gossip_round(engine: 
         await until(lambda: caches["node"].get("view")["members"] == [])
 
 
+@pytest.mark.slow
 async def test_unchanged_snapshot_is_rewritten_only_after_refresh_interval(
     engine: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -92,6 +93,7 @@ async def test_worker_that_may_have_been_replaced_writes_no_snapshot(engine: Eng
     assert caches["node"].get("view") is None
 
 
+@pytest.mark.slow
 async def test_snapshot_publisher_uses_local_poll_interval_without_redis(
     engine, monkeypatch
 ) -> None:

@@ -87,6 +87,7 @@ async def test_process_that_cannot_read_its_database_still_connects_to_worker(
     assert any(line["event"] == "store_unchecked" for line in logs) == is_server
 
 
+@pytest.mark.slow
 async def test_standby_with_different_database_replaces_dead_worker(redis, ours, store):
     assert await Lease(redis, "gossip", "dead", node_id="a", term=1).acquire()
     await redis.set("{gossip}:place", msgspec.msgpack.encode(Address(1, store=store)))
@@ -187,6 +188,7 @@ def repair_database(alias, tmp_path, monkeypatch):
     return lambda: intact.replace(file)
 
 
+@pytest.mark.slow
 async def test_web_process_disconnects_when_delayed_check_finds_worker_uses_other_database(
     redis, ours, store, web_server, repair_database
 ):

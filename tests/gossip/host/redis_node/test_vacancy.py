@@ -2,6 +2,7 @@
 
 import asyncio
 
+import pytest
 from structlog.testing import capture_logs
 
 from gossip.conf import load
@@ -10,6 +11,8 @@ from gossip.host.redis.client import open_redis
 from gossip.host.redis.vacancy import Vacancy
 from tests.support.network.ports import free_port
 from tests.support.waiting import until
+
+pytestmark = pytest.mark.slow
 
 
 async def test_finding_worker_without_redis_reports_no_recovery(tmp_path, monkeypatch):

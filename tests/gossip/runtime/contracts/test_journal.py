@@ -269,6 +269,7 @@ async def test_history_records_beyond_max_records_are_deleted(store: Store) -> N
     assert await store.history() == records
 
 
+@pytest.mark.slow
 async def test_newest_history_records_are_kept_during_database_failure(store: Store) -> None:
     writers = Writers(store)
     with store.failing():
@@ -311,6 +312,7 @@ async def test_commit_during_database_failure_fails_and_is_not_retried(store: St
     assert await store.entries() == {"later": entry("later")}
 
 
+@pytest.mark.slow
 async def test_entries_queued_during_database_failure_are_stored_after_recovery(
     store: Store,
 ) -> None:
@@ -342,6 +344,7 @@ async def test_forget_entry_deletes_tombstone_unless_newer_entry_replaced_it(
     await writers.journal.close()
 
 
+@pytest.mark.slow
 async def test_forget_entry_is_retried_after_database_recovers(
     store: Store,
 ) -> None:
@@ -359,6 +362,7 @@ async def test_forget_entry_is_retried_after_database_recovers(
     await writers.journal.close()
 
 
+@pytest.mark.slow
 async def test_journal_error_clears_after_recovery_without_new_writes(store: Store) -> None:
     writers = Writers(store)
     with store.failing():
@@ -379,6 +383,7 @@ async def test_wait_for_room_returns_while_backlog_is_below_limit(store: Store) 
     await writers.journal.close()
 
 
+@pytest.mark.slow
 async def test_wait_for_room_blocks_on_full_backlog_until_database_recovers(store: Store) -> None:
     writers = Writers(store, bound=10)
     with store.failing():
@@ -398,6 +403,7 @@ async def test_wait_for_room_blocks_on_full_backlog_until_database_recovers(stor
     assert len(await store.entries()) == 10
 
 
+@pytest.mark.slow
 async def test_close_flushes_entire_backlog(store: Store) -> None:
     writers = Writers(store)
     for number in range(2_500):
@@ -467,6 +473,7 @@ async def ended(journal: Journal) -> EpochOver:
     return over.value
 
 
+@pytest.mark.slow
 async def test_old_journal_cannot_modify_database_after_another_process_takes_over(
     store: Store,
 ) -> None:
@@ -502,6 +509,7 @@ async def test_only_new_journal_stores_entries_after_takeover(store: Store) -> N
     assert (await store.entries()).keys() == {"there", "gone", "mine", "learned"}
 
 
+@pytest.mark.slow
 async def test_old_journal_does_not_flush_backlog_after_takeover(store: Store) -> None:
     writers = await with_a_past(store)
     with store.failing():

@@ -185,6 +185,7 @@ async def test_listing_returns_keys_that_match_prefix_and_sort_after_given_key(
         assert [entry.key for entry in await held(node, prefix, after)] == found, (prefix, after)
 
 
+@pytest.mark.slow
 async def test_filtered_listing_is_complete_across_chunks(node: NodeInterface) -> None:
     keys = [f"{letter}{number:03}" for letter in "abc" for number in range(400)]
     await asyncio.gather(*(node.write(key, b"1") for key in keys))
@@ -194,6 +195,7 @@ async def test_filtered_listing_is_complete_across_chunks(node: NodeInterface) -
         assert found == wanted, (prefix, after)
 
 
+@pytest.mark.slow
 async def test_listing_returns_each_existing_key_once_despite_concurrent_writes(
     node: NodeInterface,
 ) -> None:
@@ -218,6 +220,7 @@ async def test_listing_uses_smaller_chunks_for_large_values() -> None:
         assert [len(step) async for step in subject.interface.entries()] == [2, 2, 1]
 
 
+@pytest.mark.slow
 async def test_listing_yields_to_event_loop_between_chunks(node: NodeInterface) -> None:
     await asyncio.gather(*(node.write(f"k{number}", b"1") for number in range(2 * STEP)))
     reading, turn = node.entries(), asyncio.Event()
@@ -323,6 +326,7 @@ async def test_merge_stores_and_counts_only_newer_entries(node: NodeInterface) -
     assert await held(node) == [ours, theirs]
 
 
+@pytest.mark.slow
 async def test_many_concurrent_megabyte_batches_all_succeed(node: NodeInterface) -> None:
     value = b'"%b"' % (b"x" * 131_000)
     writes = [KeyWrite(str(number), value) for number in range(8)]

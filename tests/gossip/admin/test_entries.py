@@ -212,7 +212,6 @@ def test_list_truncates_long_values(client: Client) -> None:
     assert "1" * 79 + "…" in page
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "change", ["value = '\"wrong\"'", "value = CAST(x'ff' AS TEXT)", "timestamp = 'wrong'"]
 )
@@ -466,7 +465,6 @@ def test_changing_secret_key_invalidates_login_sessions(client: Client, settings
     assert client.get(LIST).status_code == 302
 
 
-@pytest.mark.slow
 def test_key_is_not_reported_missing_while_node_is_catching_up(client: Client) -> None:
     def page_of_missing_key() -> str:
         return client.get(f"{LIST}missing/change/", follow=True).content.decode()

@@ -30,8 +30,6 @@ from tests.gossip.stores import exports
 from tests.gossip.stores.databases import execute
 from tests.gossip.stores.journals import running
 
-pytestmark = pytest.mark.slow
-
 A, K, Z = (Entry(key, 5, b'{"b":1,"a":2}', 900, 7, "me") for key in "akz")
 ANYWHERE = [
     'value = \'{"b":1,"a":3}\'',
@@ -89,6 +87,7 @@ def damage(alias: str, change: str = "version = 1099511627781") -> None:
     execute(alias, f"UPDATE gossip_entry SET {change} WHERE key = 'k'")
 
 
+@pytest.mark.slow
 @given(values)
 def test_intact_values_are_never_reported_as_damaged(value: object) -> None:
     entry = Entry("k", 1, normalise(encode(value), Limits()))
@@ -122,6 +121,7 @@ def _is_moved_aside(alias: str) -> None:
     assert start(alias) == ([A, K, Z], ())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", ANYWHERE)
 def test_damaged_row_fails_export_and_is_quarantined_at_startup(either: str, change: str) -> None:
     damage(either, change)

@@ -30,7 +30,6 @@ async def test_lookup_removes_duplicate_addresses() -> None:
     assert await Lookups(server)("a.example") == ["192.0.2.1"]
 
 
-@pytest.mark.slow
 async def test_unresponsive_name_servers_do_not_block_default_thread_pool() -> None:
     server = Server()
     look_up = Lookups(server)
@@ -45,7 +44,6 @@ async def test_unresponsive_name_servers_do_not_block_default_thread_pool() -> N
     assert await look_up("one.too.many.example") == ["192.0.2.1"]
 
 
-@pytest.mark.slow
 async def test_retry_after_timeout_reuses_lookup_in_progress() -> None:
     server = Server()
     look_up = Lookups(server, timeout=0.05)

@@ -281,7 +281,6 @@ INVALID = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("fault", INVALID)
 async def test_invalid_certificate_chain_is_reported_and_does_not_replace_valid_chain(
     tmp_path: Path, fault: str

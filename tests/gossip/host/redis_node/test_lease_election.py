@@ -117,7 +117,6 @@ async def test_worker_fails_if_another_worker_overwrites_its_lease_or_epoch_in_r
         await asyncio.wait_for(world.engine.wait_failed(), DEADLINE)
 
 
-@pytest.mark.slow
 async def test_replaced_worker_refuses_reads(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     await world.engine.interface.write("k", b"1")
     upstream = RpcClient(world.find)

@@ -1,4 +1,4 @@
-"""Generates `gossip/api/schema/openapi.json`. The `gossip.api.schema` docstring has the command.
+"""Describes the HTTP API, so that `make generate` can write `gossip/api/schema/openapi.json`.
 
 Start with `annotations`, which describes each endpoint.
 """

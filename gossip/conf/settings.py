@@ -1,6 +1,6 @@
 """`NodeSettings`: declares the variables of a node, and derives values from them.
 
-Loading, `--help` and the tests of the manual all read these declarations.
+Loading, `--help` and `make generate` all read these declarations.
 """
 # ruff: noqa: RUF009  # `variable` returns a field of the dataclass, not a default value
 

@@ -1,10 +1,7 @@
-r"""The OpenAPI document of the HTTP interface.
+"""The OpenAPI document of the HTTP interface.
 
 drf-spectacular writes `openapi.json` from the views, their serializers and `devtools/openapi/`.
-Run this after a change of any of them; a test fails until you do:
-
-    python manage.py spectacular --settings devtools.openapi.settings --fail-on-warn \
-        --format openapi-json --file gossip/api/schema/openapi.json
+Run `make generate` after you change any of them.
 
 A node only reads that file. drf-spectacular has one set of settings and extensions for the whole
 process, so generating our document at runtime would interfere with a project's own document.

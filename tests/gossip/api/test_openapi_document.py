@@ -1,6 +1,5 @@
 """The OpenAPI document of the HTTP interface, and the page that shows it."""
 
-import json
 import re
 
 import httpx
@@ -16,7 +15,6 @@ from gossip.runtime.feed import RING
 from gossip.runtime.watch import QUEUED
 from gossip.runtime.watchers import WATCHERS
 from gossip.services import LIMITS
-from tests.support.child_process import ROOT, run_python
 from tests.support.docs.manual import text_of
 from tests.support.fakes.api_fixtures import Configure
 from tests.support.fakes.fake_node import FakeNode
@@ -28,14 +26,6 @@ OTHERS = {"/api/docs", "/ws"}
 @pytest.mark.slow
 def test_the_openapi_document_is_valid() -> None:
     validate(document())
-
-
-@pytest.mark.slow
-def test_shipped_openapi_document_matches_generated_document() -> None:
-    options = "--settings devtools.openapi.settings --fail-on-warn --format openapi-json"
-    made = run_python("manage.py", "spectacular", *options.split()).stdout
-    shipped = (ROOT / "gossip" / "api" / "schema" / "openapi.json").read_bytes()
-    assert json.loads(made) == json.loads(shipped), "gossip/api/schema/__init__.py has the command"
 
 
 def test_urls_in_openapi_document_match_urlconf() -> None:

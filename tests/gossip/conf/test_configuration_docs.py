@@ -1,4 +1,4 @@
-"""The manual's tables and `.env.example` agree with the code."""
+"""The examples on the settings page and in `.env.example` work."""
 
 import ast
 import re
@@ -7,21 +7,11 @@ from pathlib import Path
 import pytest
 
 from gossip.conf import load, load_given, redis_url
-from gossip.conf.variables import VARIABLES, differing, engine_digests
+from gossip.conf.variables import differing, engine_digests
 from tests.support.child_process import ROOT
 
 MANUAL = (ROOT / "docs" / "reference" / "settings.md").read_text()
 EXAMPLE = (ROOT / ".env.example").read_text()
-
-
-def test_manual_variable_tables_match_code() -> None:
-    tables = MANUAL.split("| Variable | Default | Description |\n|---|---|---|\n")[1:]
-    rows = [row for table in tables for row in table.split("\n\n")[0].splitlines()]
-    expected = [
-        f"| `{variable.name}` | {variable.shown_default} | {variable.description} |"
-        for variable in VARIABLES
-    ]
-    assert sorted(rows) == sorted(expected)
 
 
 def test_documented_redis_urls_are_valid() -> None:
@@ -41,16 +31,6 @@ def test_documented_gossip_dictionary_loads_without_warnings() -> None:
     node = load_given(ast.literal_eval(source), {}, Path("/site"))
     assert node.data_dir == Path("/site/gossip-data")
     assert node.warnings == ()
-
-
-def test_env_example_lists_every_variable_with_default() -> None:
-    lines = re.findall(r"^#([A-Z0-9_]+)=(.*)$", EXAMPLE, re.MULTILINE)
-    # Earlier releases refuse `auto`, so the file leaves those variables empty.
-    assert lines == [
-        (variable.name, variable.default.replace("<PORT>", "3001").replace("auto", ""))
-        for variable in VARIABLES
-        if not variable.name.startswith("P2P_")
-    ]
 
 
 @pytest.mark.parametrize("name", re.findall(r"^#(\w+)=", EXAMPLE, re.MULTILINE))

@@ -1,5 +1,5 @@
-# These hooks run ruff on the files that you commit. pre-commit installs ruff from PyPI into an
-# environment of its own. Keep the version the same as in requirements-dev.txt.
+# These hooks run ruff on the files that you commit. pre-commit installs ruff from PyPI into a
+# separate environment, so keep the version here in sync with requirements-dev.txt.
 repos:
   - repo: local
     hooks:
@@ -9,7 +9,7 @@ repos:
         types_or: [python, pyi, pyproject]
         language: python
         additional_dependencies: &ruff [ruff==0.17.7]
-        # These are the paths that `make check` lints. An app that you add isn't included.
+        # These are the paths that `make check` lints. Apps that you add aren't included.
         files: &linted ^((gossip|gossipnode|devtools|docs|tests)/|manage\.py$|pyproject\.toml$|[^/]+\.md$)
         require_serial: true
       - id: ruff-format

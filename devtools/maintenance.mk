@@ -1,21 +1,22 @@
-# The targets that aren't needed every day. The Makefile includes this file, and defines the
-# variables that both use. A line that starts with `##@` is a heading in `make help`.
+# Targets for occasional maintenance tasks. The Makefile includes this file and defines the shared
+# variables. A line that starts with `##@` becomes a heading in `make help`.
 
 ##@ More tests
 .PHONY: test-full test-rest test-quick coverage
 
 ALL := -o testpaths=tests
 
-test-full: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## Run all tests; as root, install the Debian packages that they need
+test-full: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## Run all tests (as root, this also installs the Debian packages they need)
 	@$(PYTEST) $(ALL) $(ARGS)
 
-test-rest: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## As test-full, but only the tests that make test leaves out
+test-rest: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## Like test-full, but skip the tests that make test runs
 	@$(PYTEST) $(ALL) -m "not quick" $(ARGS)
 
-test-quick: test ## The same as make test
+test-quick: test ## An alias for make test
 
-# The report follows failed tests too: measuring slows the nodes down, and takes memory.
-coverage: venv-dev ## Report the lines and branches that no test reaches; ARGS are passed to pytest
+# Print the report even if tests fail. Measuring coverage makes the nodes slower and increases their
+# memory use, which can cause failures.
+coverage: venv-dev ## Run the tests and report line and branch coverage (pytest options in ARGS)
 	@$(BIN)/coverage erase
 	@$(subst -m pytest,-m coverage run -m pytest,$(PYTEST)) $(ALL) $(ARGS); status=$$?; \
 		$(BIN)/coverage combine --quiet && $(BIN)/coverage report && exit $$status
@@ -23,11 +24,13 @@ coverage: venv-dev ## Report the lines and branches that no test reaches; ARGS a
 ##@ Other versions of Python and Django
 .PHONY: test-lowest test-newest test-django
 
-# With another Python: make test PYTHON=python3.13 VENV=.venv-3.13
+# To test with another version of Python, give it a separate virtual environment:
+#   make test PYTHON=python3.13 VENV=.venv-3.13
 OLD := .venv-lowest
-# Our lower ends are pinned first, and the other packages must fit them. In one step, the newest
-# pyOpenSSL would raise cryptography, and a lower end that cannot be installed would go unnoticed.
-test-lowest: venv-uv ## Run all tests that need Python alone, with the lowest versions that we admit
+# First pin the direct dependencies to their minimum versions, and then resolve the indirect ones
+# against those pins. In a single step, the latest pyOpenSSL would force a newer cryptography, and
+# we wouldn't notice if a minimum version couldn't be installed.
+test-lowest: venv-uv ## Run the quick and slow tests with the oldest supported dependencies
 	@$(OLD)/bin/python -c "" 2> /dev/null || $(PYTHON) -m venv --clear $(OLD)
 	@$(COMPILE) --python $(OLD)/bin/python --upgrade --no-deps --resolution lowest \
 		--output-file $(OLD)/direct.txt $(RANGES)
@@ -36,17 +39,17 @@ test-lowest: venv-uv ## Run all tests that need Python alone, with the lowest ve
 	@$(MAKE) test SUBJECTS=tests VENV=$(OLD) CONSTRAINTS=$(OLD)/lowest.txt
 
 NEWEST_PYTHON ?= python3.15
-test-newest: ## Run the same with the newest Python and Django that we support
+test-newest: ## Run the quick and slow tests with the newest supported Python and Django
 	@$(MAKE) test SUBJECTS=tests PYTHON=$(NEWEST_PYTHON) VENV=.venv-newest
 
-# Each combination of Python and Django has its own environment. uv keeps the versions that it finds
-# in its output file, so only Django and the packages that conflict with it differ from
-# constraints.txt.
+# Each combination of Python and Django has its own virtual environment. The output file starts as a
+# copy of constraints.txt, and uv keeps existing pins where it can. As a result, only Django and the
+# packages that conflict with it change version.
 PYTHON_VERSION = $(shell $(PYTHON) -c 'import sys; print("%d.%d" % sys.version_info[:2])')
 COMBINATION = .venv-python$(PYTHON_VERSION)-django$(DJANGO)
-test-django: venv-uv ## Run the quick tests with other versions, such as PYTHON=python3.13 DJANGO=6.0
-	$(if $(DJANGO),,$(error Choose a version of Django, as in: make test-django DJANGO=5.2))
-	$(if $(PYTHON_VERSION),,$(error $(PYTHON) is not a working Python))
+test-django: venv-uv ## Run the quick tests with given versions, such as PYTHON=python3.13 DJANGO=6.0
+	$(if $(DJANGO),,$(error DJANGO is not set. Specify a Django version, for example: make test-django DJANGO=5.2))
+	$(if $(PYTHON_VERSION),,$(error Could not run $(PYTHON). Set PYTHON to an installed Python interpreter))
 	@$(COMBINATION)/bin/python -c "" 2> /dev/null || $(PYTHON) -m venv --clear $(COMBINATION)
 	@echo "Django==$(DJANGO).*" > $(COMBINATION)/django.txt
 	@cp constraints.txt $(COMBINATION)/constraints.txt
@@ -57,15 +60,16 @@ test-django: venv-uv ## Run the quick tests with other versions, such as PYTHON=
 ##@ Dependencies and packages
 .PHONY: constraints dist
 
-# One file serves every Python: where their versions differ, a line names its Python.
-constraints: venv-uv ## Fit constraints.txt to the requirements; ARGS=--upgrade takes the newest versions
+# constraints.txt covers all supported versions of Python. If a pin depends on the Python version,
+# it has an environment marker.
+constraints: venv-uv ## Regenerate constraints.txt (add ARGS=--upgrade to pin the latest versions)
 	@$(COMPILE) --universal --python-version 3.11 --custom-compile-command 'make constraints' \
 		--output-file constraints.txt requirements-dev.txt docs/requirements.txt \
 		devtools/requirements-dist.txt $(ARGS)
 
-# `build` makes the wheel from the sdist, so a file that the sdist omits is also missing from the
-# wheel. Remove the metadata that it leaves in the checkout, because Python would mistake that for an
-# installed package. The last commands use the wheel in an environment that can't import the checkout.
+# `build` creates the wheel from the sdist, so a file that is missing from the sdist is also missing
+# from the wheel. Delete the .egg-info directory afterwards, because Python would mistake it for an
+# installed package. Finally, test the wheel in a new environment that can't import the checkout.
 INSTALLED := $(TEMPORARY)/installed
 dist: venv-dist ## Build the wheel and the sdist in dist/, and check them
 	rm -rf dist *.egg-info
@@ -79,55 +83,57 @@ dist: venv-dist ## Build the wheel and the sdist in dist/, and check them
 		$(INSTALLED)/bin/django-admin check --settings gossipnode.settings
 	rm -rf $(INSTALLED)
 
-##@ Long runs
+##@ Benchmarks and long-running tests
 .PHONY: bench soak prove-convergence prove-state prove-members prove-new-seeds prove-crash prove-replacement prove-upgrade prove-detector prove-sizes prove-split prove-hostile
 
-# The nodes run in a plain installation. Libraries import optional packages that they find, so a
-# node takes more memory beside the tools for development.
+# Run the benchmarked nodes in an environment with only the runtime dependencies. Some libraries
+# import optional packages if they are installed, so the development tools would increase a node's
+# memory use. The target writes docs/benchmarks.md, its chart and docs/internals/benchmarks.md.
 PLAIN := .venv-plain
-bench: venv-dev serf ## Measure for about 90 minutes, and write docs/benchmarks.md, its chart and docs/internals/benchmarks.md
+bench: venv-dev serf ## Run the benchmarks and update their pages in docs/ (about 90 minutes)
 	@$(MAKE) --no-print-directory venv-runtime PYTHON=$(BIN)/python VENV=$(PLAIN)
 	@$(CLEAN) $(BIN)/python -m tests.long.benchmarks --python $(PLAIN)/bin/python --write docs
 
 SOAK_SECONDS ?= 1200
-soak: venv-dev ## Break eight real nodes on purpose for SOAK_SECONDS; ARGS are passed on
+soak: venv-dev ## Inject faults into eight real nodes for SOAK_SECONDS (options in ARGS)
 	@$(CLEAN) $(BIN)/python -m tests.long.soak --seconds $(SOAK_SECONDS) $(ARGS)
 
-prove-convergence: venv-dev ## Run the long simulations
+prove-convergence: venv-dev ## Check that simulated clusters converge, using many random seeds
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_convergence
 
-prove-state: venv-dev ## Judge 1,000 simulated clusters with all kinds of faults by what clients saw
+prove-state: venv-dev ## Check data consistency in 1,000 simulated clusters with injected faults
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_state $(ARGS)
 
-prove-members: venv-dev ## Judge the member lists and the health of 200 large simulated clusters
+prove-members: venv-dev ## Check the member lists and health reports of 200 large simulated clusters
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_members $(ARGS)
 
-prove-new-seeds: venv-dev ## Run prove-state and prove-members on random seeds; ARGS are passed on
+prove-new-seeds: venv-dev ## Run prove-state and prove-members with new random seeds (options in ARGS)
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_new_seeds $(ARGS)
 
-prove-crash: venv-dev ## Kill nodes at random instants
+prove-crash: venv-dev ## Test crash recovery by killing nodes at random times
 	@$(CLEAN) $(BIN)/python -m tests.long.crash.prove_crash $(ARGS)
 
-prove-replacement: venv-dev ## Replace five real nodes with 100,000 keys one by one, under writes
+prove-replacement: venv-dev ## Test a rolling replacement of five real nodes with 100,000 keys during writes
 	@$(CLEAN) $(BIN)/python -m tests.long.replacement.prove_replacement $(ARGS)
 
-prove-upgrade: venv-dev ## Upgrade up to eighty real nodes of earlier releases one by one, under writes
+prove-upgrade: venv-dev ## Test rolling upgrades of up to 80 real nodes from older releases during writes
 	@$(CLEAN) $(BIN)/python -m tests.compatibility.interop.prove_upgrade $(ARGS)
 
-prove-detector: venv-dev ## Check that hours of packet loss remove no living member
+prove-detector: venv-dev ## Check that hours of packet loss don't cause a live member to be removed
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_detector $(ARGS)
 
 prove-sizes: venv-dev ## Simulate clusters of several sizes
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_sizes $(ARGS)
 
-prove-split: venv-dev ## Cut a cluster of a thousand nodes in two for an hour, and heal it
+prove-split: venv-dev ## Simulate a one-hour network partition of 1,000 nodes, and check recovery
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_split $(ARGS)
 
-prove-hostile: venv-dev ## Send mutated frames to the core
+prove-hostile: venv-dev ## Fuzz the protocol core with mutated frames
 	@$(CLEAN) $(BIN)/python -m tests.gossip.core.property.prove_hostile $(ARGS)
 
-# uv chooses versions, which pip cannot do for other Pythons or for the lower ends of ranges. It has
-# an environment of its own, because the others cannot be made before it has chosen.
+# Use uv to resolve dependencies, because pip can't resolve for other Python versions or select the
+# lowest allowed versions. uv has its own virtual environment, because the other environments can't
+# be populated until it has resolved their dependencies.
 TOOLS := .venv-uv
 COMPILE := $(TOOLS)/bin/uv pip compile --quiet --no-annotate
 .PHONY: venv-uv

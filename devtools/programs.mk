@@ -1,9 +1,10 @@
 # Installs the programs that the full tests and the benchmarks need. The Makefile includes this file.
-# Targets with a `## text` description belong in maintenance.mk, where the tests read them.
+# Put targets that have a `## text` description in maintenance.mk instead, because the tests that
+# check the list of targets don't read this file.
 
-# What the tests with the mark `full` need of the system.
+# The system programs that tests with the `full` marker require.
 PROGRAMS := chromium postgresql redis-server nginx faketime prometheus curl openssl git ip cc node npm
-# Debian has none of these. They come from conda-forge, into the checkout.
+# Debian doesn't package these programs, so they are installed from conda-forge into the checkout.
 FETCHED := consul traefik
 
 # If a program is missing, pytest reports the tests that need it as skipped. The exception is
@@ -17,31 +18,32 @@ $(PROGRAMS):
 	found > /dev/null 2>&1 && exit; \
 	packages="$(or $(PACKAGE),$@)"; \
 	if [ "$$(id -u)" = 0 ] && command -v apt-get > /dev/null; then \
-		echo "$@ is missing: installing $$packages on this system with apt-get"; \
+		echo "$@ was not found. Installing $$packages system-wide with apt-get."; \
 		apt-get -qq update && DEBIAN_FRONTEND=noninteractive \
 			apt-get -qq install --no-install-recommends $$packages > /dev/null; \
 	fi; \
-	found > /dev/null 2>&1 || echo "NOT TESTED with $@, which is missing: apt-get install $$packages"
+	found > /dev/null 2>&1 || echo "NOT TESTED: $@ was not found. To install it, run: apt-get install $$packages"
 
 .PHONY: $(FETCHED)
 $(FETCHED):
 	@found() { test -x $(FETCHED_TO)/$@/bin/$@ || command -v $@; }; \
 	found > /dev/null && exit; \
 	if command -v micromamba > /dev/null; then \
-		echo "$@ is missing: installing it into $(FETCHED_TO) with micromamba"; \
+		echo "$@ was not found. Installing it into $(FETCHED_TO) with micromamba."; \
 		micromamba create --quiet --yes --prefix "$$PWD/$(FETCHED_TO)/$@" -c conda-forge $@ > /dev/null; \
 	fi; \
-	found > /dev/null || echo "NOT TESTED with $@, which is missing: put it or micromamba on PATH"
+	found > /dev/null || echo "NOT TESTED: $@ was not found. Add either $@ or micromamba to PATH."
 
-# It has no wheels, so it is not in requirements-dev.txt: `make test` needs no compiler.
-# Its build changes the environment while its threads start compilers, and then fails at times.
-# CPUCOUNT=1 turns those threads off.
+# uWSGI has no wheels. It is left out of requirements-dev.txt so that `make test` doesn't need a C
+# compiler. Its parallel build sometimes fails, because it modifies environment variables while
+# other threads are starting the compiler. CPUCOUNT=1 disables the parallel build.
 .PHONY: uwsgi
 uwsgi: venv-dev cc
-	@test -x $(BIN)/uwsgi || { echo "compiling uWSGI into $(VENV)"; CPUCOUNT=1 $(PIP) uwsgi==2.0.31; } || \
-		echo "NOT TESTED with uWSGI, which needs a C compiler and the headers of Python"
+	@test -x $(BIN)/uwsgi || { echo "Compiling uWSGI into $(VENV)"; CPUCOUNT=1 $(PIP) uwsgi==2.0.31; } || \
+		echo "NOT TESTED: uWSGI could not be built. It requires a C compiler and the Python headers."
 
-# Unpack Debian's package instead of installing it, which would start an agent on all addresses.
+# Only unpack the Debian package. Installing it would start a Serf agent that listens on all network
+# interfaces.
 .PHONY: serf
 serf:
 	@command -v serf > /dev/null || test -x $(FETCHED_TO)/serf/usr/bin/serf || { \

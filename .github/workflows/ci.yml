@@ -18,26 +18,30 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    # Two cores need about half an hour.
+    # This job takes about half an hour on two cores.
     timeout-minutes: 90
     container:
-      # The Makefile installs Debian's packages, as root. Ubuntu has Chromium only as a snap.
+      # Use a Debian container, because the Makefile installs Debian packages as root. Ubuntu
+      # provides Chromium only as a snap.
       image: python:3.11-bookworm
-      # The tests create network and mount namespaces, and leave orphans that an init must reap.
+      # The tests need --privileged to create network and mount namespaces, and --init to reap the
+      # orphaned processes that they leave behind.
       options: --privileged --init
     steps:
       - uses: actions/checkout@v6
         with:
-          # The tests of upgrades take earlier releases from the history.
+          # Fetch the full Git history, because the upgrade tests check out earlier releases.
           fetch-depth: 0
           persist-credentials: false
-      - name: Give the checkout to root, because git refuses a repository of another user
+      # Git refuses to use a repository that is owned by another user.
+      - name: Make root the owner of the checkout
         run: chown -R root:root .
-      # The guide's service needs Node.js 20 or later, and Debian 12 has 18.
+      # The example service in the documentation needs Node.js 20 or later, but Debian 12 ships
+      # Node.js 18.
       - uses: actions/setup-node@v6
         with:
           node-version: 24
-      # The Makefile installs Consul and Traefik with it.
+      # The Makefile uses micromamba to install Consul and Traefik.
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
@@ -92,7 +96,7 @@ jobs:
         with:
           python-version: "3.15"
       - run: sudo apt-get update && sudo apt-get install --yes redis-server
-      - name: Once a week, take the packages that a new installation gets
+      - name: Upgrade to the latest dependencies (weekly run only)
         if: github.event_name == 'schedule'
         run: make constraints ARGS=--upgrade
       - run: make test-newest
@@ -108,5 +112,5 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
-      # The end of the output lists the command that repeats each failure.
+      # If any seeds fail, the output ends with a command to reproduce each failure.
       - run: make prove-new-seeds ARGS="--jobs $(nproc)"

@@ -74,8 +74,8 @@ services:
   redis:
     image: redis:7-bookworm
     restart: unless-stopped
-    # Persistence is off. If Redis restarts, the worker writes its lease and the node's status
-    # again.
+    # Redis doesn't need persistence. If it restarts, the worker recreates its lease and the node's
+    # status.
     command:
       - redis-server
       - --save
@@ -105,8 +105,8 @@ services:
   worker-1: &worker
     <<: *node
     command: ["rungossip", "--no-web"]
-    # A worker has no HTTP port to check. It listens on another port for the web processes. Don't
-    # publish that port, because its traffic isn't encrypted.
+    # Disable the health check, because a worker doesn't serve HTTP. It does listen on an internal
+    # port for the web processes. Don't publish that port, because its traffic isn't encrypted.
     healthcheck:
       disable: true
 

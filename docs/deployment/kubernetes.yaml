@@ -138,7 +138,7 @@ spec:
             - name: GOSSIP_CLUSTER_KEYS_FILE
               value: /etc/gossipnode/cluster.keys
             # Clients need one of these tokens to write. Don't use GOSSIP_HTTP_ACCESS=local instead,
-            # because it would reject all clients of the Service.
+            # because it would reject every client that connects through the Service.
             - name: GOSSIP_API_TOKENS
               valueFrom:
                 secretKeyRef:
@@ -209,8 +209,8 @@ spec:
         - name: tmp
           emptyDir: {}
   volumeClaimTemplates:
-    # Stores the node's private key and its database. Don't use a network file system, because
-    # SQLite needs a disk.
+    # This volume stores the node's private key and its database. Don't use a network file system,
+    # because SQLite doesn't work reliably on one.
     - metadata:
         name: data
       spec:

@@ -1,5 +1,5 @@
-# Alert rules for Prometheus, for nodes that are scraped as `job: gossipnode`.
-# What to do about each is in docs/operating/troubleshooting.md.
+# Prometheus alerting rules for nodes that are scraped with the label `job: gossipnode`.
+# See docs/operating/troubleshooting.md for how to respond to each alert.
 groups:
   - name: gossipnode
     rules:
@@ -29,8 +29,8 @@ groups:
           summary: "{{ $labels.instance }} cannot be scraped"
           action: Check that the node is running and that Prometheus can reach it. If the node is gone for good, remove it with `gossipnode forget`, or delete its static target.
 
-      # A supervisor restarts a crashed process too quickly for the alerts above to fire. A start
-      # time that goes backwards comes from several identical servers behind one address.
+      # A supervisor restarts a crashed process too quickly for the alerts above to fire. Ignore
+      # start times that go backwards, which happens when identical servers share one address.
       - alert: GossipNodeRestarting
         expr: |
           max without (server) (

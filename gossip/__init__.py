@@ -60,7 +60,7 @@ def embed(application: "A") -> "A":
     from django.core.exceptions import ImproperlyConfigured
 
     if not apps.is_installed("gossip"):
-        raise ImproperlyConfigured('Add "gossip" to INSTALLED_APPS.')
+        raise ImproperlyConfigured('The "gossip" app is not installed. Add it to INSTALLED_APPS.')
 
     from gossip.host import wsgi
 

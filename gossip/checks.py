@@ -349,7 +349,7 @@ def cached_pages(**_: Any) -> list[CheckMessage]:
     ):
         hints.append("Set CACHE_MIDDLEWARE_ALIAS to a cache with another backend.")
     if _is_replicated("template_fragments"):
-        hints.append('Give the cache "template_fragments" another backend.')
+        hints.append('Use another backend for the "template_fragments" cache.')
     text = (
         "Pages are cached in GossipCache, where other nodes and HTTP clients can read and change"
         " them."

@@ -66,7 +66,7 @@ def _add(owner: type, name: str, advice: str, read: Callable[[Any], object]) -> 
 
 
 def _add_limit(name: str, value: float) -> None:
-    _add(Limits, name, "it limits nothing", lambda _: value)
+    _add(Limits, name, "it has no effect", lambda _: value)
 
 
 def _warn(name: str, advice: str) -> None:

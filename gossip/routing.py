@@ -35,9 +35,9 @@ def websocket_application(
         _log.warning(
             "websocket_path_taken",
             path=public,
-            detail="The node accepts its peers at this path, so the site's own WebSocket there is"
-            " unreachable.",
-            remedy="Give GOSSIP_PUBLIC_URL another path, such as /gossip/ws.",
+            detail="The node uses this path for connections from peers, so your project's WebSocket"
+            " route at the same path is unreachable.",
+            remedy="Use a different path in GOSSIP_PUBLIC_URL, such as /gossip/ws.",
         )
     prefixes = (re.escape(each.removesuffix("ws").lstrip("/")) for each in paths)
     peers = URLRouter([re_path(f"^{each}", URLRouter(websocket_urlpatterns)) for each in prefixes])

@@ -55,7 +55,7 @@ class GossipCache(BaseCache):
         except services.EntryFault as fault:
             raise InvalidCacheKey(
                 f"Invalid cache key: {fault}. Use a string of at most {services.LIMITS.key} bytes"
-                " in UTF-8, including the cache's prefix and version. Hash a longer key."
+                " in UTF-8, including the cache's prefix and version. Hash any longer keys."
             ) from None
 
     def get(self, key: Any, default: Any = None, version: int | None = None) -> Any:

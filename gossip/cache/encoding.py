@@ -69,15 +69,15 @@ def _check_round_trip(value: object, depth: int) -> None:
             raise EntryFault("depth", TOO_DEEP)
         if type(value) is dict and (others := [key for key in value if type(key) is not str]):
             raise TypeError(
-                f"{_SUPPORTED}, not a key of type {type(others[0]).__name__}. Convert the"
-                " dictionary's keys to plain strings."
+                f"{_SUPPORTED}, but a dictionary has a key of type {type(others[0]).__name__}."
+                " Convert the dictionary's keys to plain strings."
             )
         for item in value.values() if type(value) is dict else value:
             _check_round_trip(item, depth - 1)
     elif type(value) is int:
         if abs(value) > MAX_SAFE_INTEGER:
             raise TypeError(
-                f"{_SUPPORTED}, not an int beyond ±(2**53 - 1), which would be rounded. Store it"
+                f"{_SUPPORTED}. An integer beyond ±(2**53 - 1) would lose precision, so store it"
                 " as a string."
             )
     elif value is not None and type(value) not in (bool, float, str):

@@ -93,7 +93,7 @@ def share_in(environ: MutableMapping[str, str]) -> None:
     if chosen != theirs and _has_store(theirs):
         detail = (
             f"This server uses the data directory {chosen}, but `manage.py` commands use {theirs},"
-            f" which is another node. Set PORT={node.port} for commands that should use this one."
+            f" which belongs to another node. To run a command on this node, set PORT={node.port}."
         )
         warn_of_others(chosen, [theirs], detail)
 
@@ -117,9 +117,9 @@ def warn_of_port_in_dotenv(environ: Mapping[str, str]) -> None:
         if ours.name != str(their_port) and not text_of(environ, "GOSSIP_DATA_DIR"):
             detail = (
                 f".env sets PORT={their_port}, but this server chooses its port and its data"
-                " directory before the settings can load that file. If they do load it, other"
-                f" commands use {ours.with_name(str(their_port))} instead. Set PORT in the shell,"
-                " or set GOSSIP_DATA_DIR."
+                " directory before the settings can load that file. If your settings load .env,"
+                f" other commands use {ours.with_name(str(their_port))} instead. Set PORT in the"
+                " shell, or set GOSSIP_DATA_DIR."
             )
             _warn_once("other_data_dir", ours, detail)
 
@@ -158,7 +158,7 @@ def prepare(node: NodeSettings) -> None:
         detail = (
             f"The node's data is in {node.data_dir}, inside the project, so you will lose it if a"
             " deployment replaces the project's directory or container. Set GOSSIP_DATA_DIR to a"
-            " directory that outlasts deployments."
+            " directory that persists across deployments."
         )
         _warn_once("default_data_dir", node.data_dir, detail)
     elif node.allows_development:

@@ -92,9 +92,9 @@ def _problem(database: Database, fragment: str) -> str | None:
     options = dict(database.options)
     parts = (database.name, database.host, database.user, database.password, *options.values())
     if fragment or not "".join(parts).isprintable():
-        return "It can't contain # or unprintable characters."
+        return "The URL can't contain # or unprintable characters."
     if not database.name or "/" in database.name:
-        return "It must end in the name of the database, as in postgres://user@host/name."
+        return "The URL must end with the database name, as in postgres://user@host/name."
     if not all(option in OPTIONS and value for option, value in options.items()):
         return f"Each option needs a value, and must be one of {', '.join(OPTIONS)}."
     return None

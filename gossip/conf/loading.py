@@ -199,7 +199,7 @@ def _check_timeouts(node: NodeSettings, given: set[str]) -> None:
         )
         raise variable_error("GOSSIP_HEARTBEAT_INTERVAL", str(node.heartbeat_interval), why)
     if "cleanup_timeout" in given and node.cleanup_timeout < node.suspicion_timeout:
-        why = f"must be at least as long as {suspicion}. Raise the cleanup timeout."
+        why = f"must be at least as long as {suspicion}. Increase the cleanup timeout."
         raise variable_error("GOSSIP_CLEANUP_TIMEOUT", str(node.cleanup_timeout), why)
 
 

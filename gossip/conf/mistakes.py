@@ -62,8 +62,8 @@ def fixed_limits(node: NodeSettings) -> Iterator[str]:
     """
     if node.suspicion_timeout_given and node.suspicion_timeout >= _SHORTEST_TIMEOUT:
         yield (
-            f"GOSSIP_SUSPICION_TIMEOUT is {node.suspicion_timeout}, so detecting a silent member"
-            f" takes at least {node.suspicion_timeout / 1000:g} seconds. Unset it to detect"
+            f"GOSSIP_SUSPICION_TIMEOUT is {node.suspicion_timeout}, so detecting an unresponsive"
+            f" member takes at least {node.suspicion_timeout / 1000:g} seconds. Unset it to detect"
             f" one in about {2 * node.probe_interval / 1000:g} seconds."
         )
     if node.max_ttl_given:

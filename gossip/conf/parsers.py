@@ -56,7 +56,7 @@ _FLAGS = {"true": True, "1": True, "yes": True, "false": False, "0": False, "no"
 _MAX_DIGITS = 18
 _MAX_DNS_LABEL = 63
 _BAD_ADDRESS = (
-    "Check its port and its host: an IP address, or a name whose last part isn't a number."
+    "Check the port, and that the host is an IP address or a name whose last part isn't a number."
 )
 
 
@@ -227,7 +227,7 @@ def host_header() -> Parser[str]:
         if text.startswith("."):
             return "." + _host(text[1:])
         if "*" in text:
-            raise InvalidValue(text, "Instead of '*', list the names, or write .example.com.")
+            raise InvalidValue(text, "Replace '*' with host names, or a domain like .example.com.")
         if "/" in text:
             return str(_network(text))
         return in_header(_host(text.removeprefix("[").removesuffix("]")))
@@ -252,12 +252,12 @@ def base_url() -> Parser[str]:
         url = urlsplit(text)
         if not _BASE_PATH.fullmatch(url.path):
             raise InvalidValue(
-                text, "Use only letters, digits and '-._~' in each part of its path."
+                text, "Each segment of the URL's path can contain only letters, digits and '-._~'."
             )
         if f"{url.path}/".startswith(_OWN_PATHS):
             # Reject a prefix that begins with one of `_OWN_PATHS`. The node couldn't tell
             # whether a proxy had already stripped that prefix from a request.
-            raise InvalidValue(text, f"The node itself uses {url.path}, so choose another path.")
+            raise InvalidValue(text, f"The path {url.path} is reserved, so choose another path.")
         return origin().parse(f"{url.scheme}://{url.netloc}") + url.path.removesuffix("/")
 
     return Parser(parse, "an http:// or https:// URL, such as https://node.example:3001")
@@ -464,10 +464,10 @@ def _parse_tags(text: str) -> dict[str, str]:
     except MALFORMED:
         raise InvalidValue(text) from None
     if len(tags) < len(pairs):
-        raise InvalidValue(text, "Each name must be unique.")
+        raise InvalidValue(text, "Each tag name must be unique.")
     if len(to_json(tags)) > MOST_BYTES:
         raise InvalidValue(
-            text, f"Together, the tags can use at most {MOST_BYTES:,} bytes as JSON."
+            text, f"The tags must total at most {MOST_BYTES:,} bytes when encoded as JSON."
         )
     return tags
 

@@ -69,7 +69,7 @@ def parse_redis_url(text: str) -> RedisUrl:
     if not separator or scheme not in _SCHEMES:
         raise UrlFault("It must start with redis://, rediss://, unix:// or redis+sentinel://.")
     if "#" in rest or not text.isprintable():
-        raise UrlFault(PERCENT_ENCODE if "#" in rest else "Remove its unprintable characters.")
+        raise UrlFault(PERCENT_ENCODE if "#" in rest else "The URL has unprintable characters.")
     before, _, query = rest.partition("?")
     options = _options(query)
     _refuse_unknown(options, scheme)
@@ -108,7 +108,9 @@ def _refuse_unknown(options: Mapping[str, str], scheme: str) -> None:
     if scheme.startswith("rediss"):
         known |= _TLS_OPTIONS
     if not known.issuperset(options):
-        raise UrlFault(f"Use only the options for {scheme}:// in docs/reference/settings.md#redis.")
+        raise UrlFault(
+            f"Unknown option for {scheme}:// URLs (see docs/reference/settings.md#redis)."
+        )
 
 
 def _path(scheme: str, path: str) -> tuple[str | None, str]:
@@ -117,7 +119,7 @@ def _path(scheme: str, path: str) -> tuple[str | None, str]:
         return None, path
     service, _, db = path.partition("/")
     if not _SERVICE.fullmatch(service):
-        raise UrlFault("Name the service after the hosts, as in redis+sentinel://host/mymaster.")
+        raise UrlFault("The URL needs a valid service name, as in redis+sentinel://host/mymaster.")
     return service, db
 
 
@@ -131,7 +133,7 @@ def _host(address: str, default_port: int) -> tuple[str, int]:
     match = _HOST_AND_PORT.fullmatch(address)
     port = int(match[3] or default_port) if match else 0
     if not match or not 1 <= port <= 65_535:
-        raise UrlFault("It needs a valid host, and a port from 1 to 65535, as in localhost:6379.")
+        raise UrlFault("Use a valid host and a port from 1 to 65535, as in localhost:6379.")
     return match[1] or match[2], port
 
 

@@ -32,7 +32,7 @@ class Format(StrEnum):
 
 
 ACCEPTED_FORMATS: Final = (
-    "The file must be JSON in one of these formats: an export of this program (export), entries"
+    "The file must be JSON in one of these formats: a gossipnode export (export), entries"
     ' such as {"key": "a", "value": 1} (list), an object of keys and values (object), a saved'
     " response of /gossip/data (data) or /gossip/state (state), or the output of"
     " `consul kv export` (consul). Convert YAML, TOML, CSV and .env files to a JSON object first"
@@ -78,8 +78,8 @@ def _list_unless_base64(first: dict[str, Any]) -> Format:
         value = ""
     if "version" not in first and isinstance(value, str) and _is_base64(value):
         raise ArchiveFault(
-            "Its values could be plain strings or Base64. Pass --format list to import them as they"
-            " are, or --format consul to decode them"
+            "The file's values could be plain strings or Base64. Pass --format list to import them"
+            " as they are, or --format consul to decode them"
         )
     return Format.LIST
 
@@ -95,13 +95,13 @@ def _of_object(scanner: Scanner) -> Format:
         return _list_unless_base64(first)
     if {"key", "value"} <= names <= ENTRY_FIELDS | {"flags"}:
         raise ArchiveFault(
-            "It could be a single entry or an object of several keys. Pass --format list or"
+            "The file could be either one entry or an object of several keys. Pass --format list or"
             " --format consul to import one entry, or --format object to import each field as a key"
         )
     if _is_of_etcd(first):
-        raise UnknownFormat("It looks like the output of etcdctl, which can't be imported")
+        raise UnknownFormat("The file looks like etcdctl output, which can't be imported")
     if _is_of_etcd_v2(first):
-        raise UnknownFormat("It looks like a response of etcd's v2 API, which can't be imported")
+        raise UnknownFormat("The file looks like an etcd v2 API response, which can't be imported")
     return _of_response(first) or Format.OBJECT
 
 
@@ -124,8 +124,8 @@ def _of_response(first: dict[str, Any]) -> Format | None:
     success = first.get("success")
     if success is False and "message" in first:
         raise ArchiveFault(
-            f"It contains an error response from a node ({str(first['message'])[:200]!r}) instead"
-            " of keys. Fix that error, and download the data again"
+            f"The file contains an error response from a node ({str(first['message'])[:200]!r})"
+            " instead of keys. Fix that error, and download the data again"
         )
     for name, found in (("data", Format.DATA), ("state", Format.STATE)):
         # A node's response has `"success": true`. If a tool has sorted the fields, `success` comes

@@ -70,7 +70,7 @@ class Reader:
         self._latest = latest
         self._prefix = prefix
         if not self._scanner.peek():
-            raise ArchiveFault("It is empty. Check the command that produced it")
+            raise ArchiveFault("The input is empty. Check the command that produced it")
         with _listing_accepted_formats():
             self.format = known or recognize(self._scanner)
         self.left_out = Counter[str]()
@@ -111,8 +111,8 @@ class Reader:
             if self._wants(key := _key(_object(item), item.line), item.line):
                 yield item.line, self._versioned(key, item)
         raise ArchiveFault(
-            f"The export ends after {count} entries, without the final count that should be on line"
-            f" {self._scanner.line}. {INCOMPLETE}"
+            f"The export ends unexpectedly after {count} entries. The entry count is missing from"
+            f" line {self._scanner.line}. {INCOMPLETE}"
         )
 
     def _list(self) -> Iterator[NumberedEntry]:
@@ -158,7 +158,7 @@ class Reader:
                 self.left_out["folders"] += 1
                 continue
             if pair.get("flags"):
-                self.left_out["flags of Consul"] += 1
+                self.left_out["Consul flags"] += 1
             yield item.line, Entry(key, 1, self._value(key, item, msgspec.json.encode(text)))
 
     # Helpers that read one part of a file
@@ -288,12 +288,12 @@ def _key(entry: dict[str, Any], line: int) -> str:
 
 def _check_first(first: Value | None) -> None:
     if first is None or _object(first).get("format") != export.FORMAT:
-        raise ArchiveFault(f"It doesn't begin with the first line of an export. {_CHECK_FORMAT}")
+        raise ArchiveFault(f"The file doesn't begin with an export header line. {_CHECK_FORMAT}")
     if (release := first.data.get("release")) != export.RELEASE:
         shown = json.dumps(release)[:20]
         raise ArchiveFault(
-            f"It uses release {shown} of the export format, but this version of gossipnode reads"
-            f" only release {export.RELEASE}. Import it with the version that exported it"
+            f"The file uses export format version {shown}, but only version {export.RELEASE} is"
+            " supported. Import it with the gossipnode release that exported it"
         )
 
 
@@ -305,8 +305,8 @@ def _check_last(last: Value, count: int, rest: Iterator[Value]) -> None:
     if (said := last.data["entries"]) != count:
         refuse(
             last.line,
-            f"the export has {count} entries, but this line gives their number as"
-            f" {json.dumps(said)[:20]}. If you edited the file, correct the number. Otherwise,"
+            f"the export has {count} entries, but the count on this line is"
+            f" {json.dumps(said)[:20]}. If you edited the file, correct the count. Otherwise,"
             " export the keys again",
         )
     for item in rest:

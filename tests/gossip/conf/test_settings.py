@@ -326,7 +326,7 @@ def test_suspicion_timeout_meant_as_seconds_is_explained_only_once() -> None:
 
 def test_startup_log_mentions_explicit_suspicion_timeout_and_hop_limit() -> None:
     timeout, hops = fixed_limits(settings(GOSSIP_SUSPICION_TIMEOUT="30000", GOSSIP_MAX_TTL="5"))
-    assert "detecting a silent member takes at least 30 seconds" in timeout
+    assert "detecting an unresponsive member takes at least 30 seconds" in timeout
     assert "Unset it to detect one in about 2 seconds" in timeout
     assert hops.startswith("GOSSIP_MAX_TTL is 5,")
 
@@ -376,7 +376,7 @@ def test_invalid_websocket_url_is_rejected(name: str, url: str) -> None:
         ("ws://h/ws?a=1", "Remove the query"),
         ("ws://h:3001", "must end in /ws"),
         pytest.param(f"ws://h/{'a' * 512}/ws", "at most 512 characters", id="long"),
-        ("ws://h:65536/ws", "Check its port and its host"),
+        ("ws://h:65536/ws", "Check the port, and that the host"),
         ("ws://a..example/ws", "A part of the host name is empty or too long."),
     ],
 )
@@ -620,15 +620,15 @@ def test_redis_url_is_unset_by_default_and_configurable() -> None:
         ("GOSSIP_REDIS_URL", "http://:hush@h:6379", "start with redis://"),
         ("GOSSIP_REDIS_URL", "redis://:hush@h:port", "a port from 1"),
         ("GOSSIP_REDIS_URL", "redis://:hush@h/one", "must be a number"),
-        ("GOSSIP_REDIS_URL", "redis://h?hush=1", "only the options"),
+        ("GOSSIP_REDIS_URL", "redis://h?hush=1", "Unknown option"),
         ("GOSSIP_REDIS_URL", "unix://hush.sock", "must be absolute"),
-        ("DATABASE_URL", "postgres://me:hush@h", "name of the database"),
+        ("DATABASE_URL", "postgres://me:hush@h", "database name"),
         ("DATABASE_URL", "postgres://me:hush#1@h/db", "Percent-encode"),
         ("DATABASE_URL", "postgres://me:hush[1@h/db", "Percent-encode"),
         ("DATABASE_URL", "postgres://h/db?password=hush", "sslmode"),
         ("PUBLIC_URL", "http://h/admin/", "another path"),
         ("GOSSIP_TAGS", "a=1,a=2", "must be unique"),
-        ("GOSSIP_ALLOWED_HOSTS", "*", "list the names"),
+        ("GOSSIP_ALLOWED_HOSTS", "*", "with host names"),
     ],
 )
 def test_error_names_only_broken_rule(name: str, text: str, rule: str) -> None:

@@ -113,7 +113,7 @@ def test_format_option_resolves_ambiguous_file() -> None:
 @pytest.mark.parametrize(
     ("given", "expected"),
     [
-        (" \n", "It is empty"),
+        (" \n", "The input is empty"),
         ("a=1", "line 1: invalid JSON at 'a=1' .expecting value"),
         ("\n5", "line 2: .*object or array"),
         ('{\n"a": 1,\n}', "line 3: .* an extra comma"),
@@ -137,7 +137,7 @@ def test_format_option_resolves_ambiguous_file() -> None:
         ('[{"key": "a", "value": "dGV4dA=="}]', "--format list .* or --format consul"),
         ('{"key": "a", "value": "dGV4dA=="}\n' * 2, "--format list .* or --format consul"),
         ('[{"key":"a/","value":null},{"key":"b","value":"eA=="}]', "list .* or --format consul"),
-        ('{"key": "a", "value": 1}', "single entry or an object of several keys"),
+        ('{"key": "a", "value": 1}', "one entry or an object of several keys"),
         ('{"success":false,"message":"Unauthorized"}', r"error response .*\('Unauthorized'\)"),
         ('{"success":true,"data":5}', "`data` must be an object"),
         ('{"header": {}, "kvs": []}', "etcdctl"),

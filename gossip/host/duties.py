@@ -45,9 +45,9 @@ async def choose(settings: NodeSettings, role: Role, vacancy: "Vacancy | None") 
         return Duty.CLIENT if vacancy.worker_seen else Duty.SUBSTITUTE
     if await vacancy.confirm(as_worker=True):
         await vacancy.warn_of_other_data()
-        raise PortServed(f"it serves port {settings.port}")
+        raise PortServed(f"it is listening on port {settings.port}")
     raise ConfigurationError(
-        f"This node already has a web server on port {settings.port}, and a worker. To add a"
+        f"This node already has a web server (on port {settings.port}) and a worker. To add a"
         " standby worker, run `manage.py rungossip --no-web`. To start a second node, give it its"
         " own PORT, GOSSIP_DATA_DIR and GOSSIP_REDIS_PREFIX."
     )

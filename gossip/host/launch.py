@@ -107,20 +107,18 @@ class Launch(NamedTuple):
         unset = [name for name in ("PORT", "HOST") if not text_of(environ, name)]
         if unset and not address:
             raise ConfigurationError(
-                f"{' and '.join(unset)} must be set to what daphne listens on, because the node"
-                " can't work that out from -u, --fd or -e. Use the address at which clients reach"
-                " the node, for example PORT=3001 and HOST=localhost."
+                f"{' and '.join(unset)} must be set when Daphne is started with -u, --fd or -e."
+                " Use the address at which clients reach the node, for example PORT=3001 and"
+                " HOST=localhost."
             )
         # Check that `PORT` and `HOST` match the address that the server will bind. Our `runserver`
         # falls back to these variables, so only an address on the command line can conflict. Daphne
         # ignores them, so its default address can conflict too.
         for name, value in (address if is_daphne else self.typed).items():
             if (given := text_of(environ, name)) and _normalized(given) != _normalized(value):
-                option = (
-                    {"PORT": "-p", "HOST": "-b"}[name] if is_daphne else "the command's address"
-                )
+                option = {"PORT": "-p", "HOST": "-b"}[name] if is_daphne else "the address argument"
                 raise ConfigurationError(
-                    f"{name}={given} differs from what {self.command} will bind, which is {value}."
+                    f"{name}={given} is set, but {self.command} would listen on {value}."
                     f" Pass the same value in {option}, or unset {name}."
                 )
         environ.update({name: address[name] for name in unset})

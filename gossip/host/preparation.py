@@ -63,7 +63,7 @@ def prepare_tables(settings: NodeSettings) -> None:
     prepare_database(alias=alias)
     if unused := unused_state(settings.data_dir, alias=alias):
         if is_separated and not any(load_entries(1, alias=alias)):
-            raise ConfigurationError(f"the node has no keys, and {unused}")
+            raise ConfigurationError(f"The node didn't start, because it has no keys. {unused}")
         _log.warning("state_unused", detail=unused)
     keep_location(settings.data_dir, alias=alias)
     if alias == "default":

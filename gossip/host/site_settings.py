@@ -44,7 +44,7 @@ def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
     given = getattr(settings, "GOSSIP", {})
     if not isinstance(given, Mapping):
         raise ImproperlyConfigured(
-            f"GOSSIP must be a dict of variables, not {type(given).__name__}. For example, write"
+            f"GOSSIP must be a dictionary, not {type(given).__name__}. For example, write"
             f' GOSSIP = {{"GOSSIP_FANOUT": 3}}.'
         )
     if standalone_only := STANDALONE_ONLY & given.keys():

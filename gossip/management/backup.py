@@ -77,7 +77,7 @@ def back_up(directory: str) -> str:
     if why:
         raise ConfigurationError(
             f"{copied}, but entries may be missing: {why.rstrip('.')}. Keep your older backups,"
-            " and back up another node."
+            " and make a new backup from another node."
         )
     return copied
 
@@ -183,4 +183,4 @@ def _damage(copy: Path) -> str | None:
                     keys.append(key_of(row) or "")
         except sqlite3.Error as error:
             return f"its entries cannot be read ({error})"
-    return f"the rows of these keys are damaged: {named(keys)}" if keys else None
+    return f"the following keys are damaged: {named(keys)}" if keys else None

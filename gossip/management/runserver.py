@@ -73,8 +73,8 @@ class Command(BaseCommand):
         """Run the node, and restart it after a code edit unless `--noreload` is given."""
         if addrport is not None and not naiveip_re.match(addrport):
             raise CommandError(
-                f"{addrport!r} is neither a port nor address:port. Use a value such as 8000 or"
-                " 127.0.0.1:8000."
+                f"{addrport!r} is not a valid port number or address:port pair. Use a value such as"
+                " 8000 or 127.0.0.1:8000."
             )
         run_node(Role.WEB, run=None if noreload else _run_until_edit, wrap=_with_request_log)
 

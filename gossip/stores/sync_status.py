@@ -136,7 +136,7 @@ def _parts(alias: str, *names: str) -> dict[str, bytes | None]:
 
 def _decoded(parts: dict[str, bytes | None], name: str, shape: type[T]) -> T:
     if (content := parts.get(name)) is None:
-        raise msgspec.DecodeError(f"the row {name!r} is missing or fails its checksum")
+        raise msgspec.DecodeError(f"the row {name!r} is missing or has an invalid checksum")
     return msgspec.json.decode(content, type=shape)
 
 

@@ -54,7 +54,7 @@ SENTENCES: Final = {
     "few_descriptors": (
         "This process can open only {limit} files, so the node accepts fewer connections. {remedy}"
     ),
-    "log_lines_dropped": "Dropped {count} lines of the log, because nothing was reading it.",
+    "log_lines_dropped": "Dropped {count} log lines, because the output wasn't being read.",
     # The node's other processes
     "standing_by": "{detail}",
     "forwarding": "{detail}",

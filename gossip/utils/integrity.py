@@ -7,7 +7,7 @@ import gossip
 
 if not hasattr(gossip, "embed"):
     raise ImportError(
-        "another package called gossip was installed over gossipnode: run `pip uninstall gossip`,"
-        " and then `pip install --force-reinstall --no-deps` with what you installed gossipnode"
-        " from"
+        "An unrelated package called gossip has overwritten some of gossipnode's files. Run"
+        " `pip uninstall gossip`, and then reinstall gossipnode from its original source with"
+        " `pip install --force-reinstall --no-deps`."
     )

@@ -9,7 +9,7 @@ import os
 
 if not hasattr(os, "fork"):
     raise SystemExit(
-        "gossipnode: on Windows, a node needs WSL or a container, and so do the management"
-        " commands, `import`, `export` and `--exec`. The Python client and commands such as"
-        " `gossipnode get` work without either."
+        "gossipnode: On Windows, use WSL or a container to run a node, a management command,"
+        " `import`, `export` or `--exec`. The Python client and commands such as"
+        " `gossipnode get` work directly on Windows."
     )

@@ -41,7 +41,7 @@ def explain(error: BaseException, *, quote: bool = True) -> tuple[str, str]:
     text = f"{type(error).__name__}: {error}"
     found = (words for pattern, words in _CAUSES.items() if re.search(pattern, text))
     unknown = str(error)[:100].rstrip(".") if quote else type(error).__name__
-    return next(found, (unknown, "Check the log of Redis."))
+    return next(found, (unknown, "Check the Redis server's log."))
 
 
 def library_text(error: BaseException, passwords: tuple[str, ...]) -> str:

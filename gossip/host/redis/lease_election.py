@@ -137,7 +137,7 @@ class LeaseElection:
             raise ConfigurationError(str(error)) from error
         except RedisUnavailable as error:
             self._outage.fail(error)
-            self.why_lost = "This process is a standby worker, and waits for Redis."
+            self.why_lost = "This process is a standby worker, and is waiting for Redis."
             return False
         if won:
             self._won()

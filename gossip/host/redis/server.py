@@ -51,8 +51,8 @@ async def local_redis(data_dir: Path) -> AsyncIterator[None]:
     path = data_dir / SOCKET
     if len(str(path).encode()) > LONGEST_PATH:
         raise ConfigurationError(
-            f"{path} is too long for a socket, whose path can have at most {LONGEST_PATH} bytes."
-            " Set a shorter GOSSIP_DATA_DIR."
+            f"The path of the Redis socket, {path}, exceeds the limit of {LONGEST_PATH} bytes."
+            " Set GOSSIP_DATA_DIR to a shorter path."
         )
     prepare_directory(data_dir)
     async with _one_at_a_time(data_dir):

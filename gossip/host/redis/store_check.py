@@ -150,14 +150,20 @@ class WorkerCheck:
             _log.warning("store_unchecked", detail=detail)
             return
         ours, nearby = database_name(self._settings.database_alias), is_nearby(theirs)
-        refusal, remedy = advice(self._settings), "Give both the same GOSSIP_DATA_DIR or database."
+        refusal, remedy = (
+            advice(self._settings),
+            "Give both processes the same GOSSIP_DATA_DIR or database.",
+        )
         # Our database isn't the worker's. Refuse the worker if it runs on this machine, or if a
         # node has ever run on our database. Otherwise, only warn: we may simply be in another
         # container, without access to the worker's SQLite file.
         if nearby or match is Match.OTHER:
             self._node.refusal = f"{refusal} (see store_differs in the log of this process)"
         if not nearby and match is Match.OTHER and _is_file(ours) and _is_file(theirs.database):
-            remedy = "Stop this process and move its file, -wal and -shm away. Their keys are lost."
+            remedy = (
+                "Stop this process, and move its database file and any -wal and -shm files aside."
+                " Any keys that are only in those files are lost."
+            )
         by_port = nearby and one_node_advice(self._settings, Path(theirs.data_dir))
         remedy = by_port or f"{remedy} A second node needs its own GOSSIP_REDIS_PREFIX."
         effect = ", so requests fail" if self._node.refusal else ""

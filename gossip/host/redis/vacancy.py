@@ -132,7 +132,7 @@ class Vacancy:
         """Return why our database may not be the node's, or "" if it is. This method blocks."""
         settings, alias = self._settings, self._settings.database_alias
         if connections[alias].vendor != "sqlite":
-            return "The node uses PostgreSQL, so its worker may belong on another machine."
+            return "The node uses PostgreSQL, so its worker may be meant to run on another machine."
         name, ours = database_name(alias), self._check_last_worker()
         if ours.incarnation is None:
             if self._is_local():
@@ -152,9 +152,9 @@ class Vacancy:
             epoch = 0 if ours.incarnation is None else stored_epoch(alias) or 0
         if self._last.epoch > epoch or not _continues(self._last.store, name, ours):
             raise ConfigurationError(
-                f"The last worker with GOSSIP_REDIS_PREFIX={prefix!r} used another database than"
-                f" {name}. Unless you have moved, restored or deleted the data, check"
-                " GOSSIP_DATA_DIR."
+                f"The last worker with GOSSIP_REDIS_PREFIX={prefix!r} used a database other than"
+                f" {name}. Check GOSSIP_DATA_DIR, unless you have moved, restored or deleted the"
+                " data on purpose."
             )
         return ours
 

@@ -149,7 +149,7 @@ def _plan(options: dict[str, Any]) -> StudyPlan:
                 f"{_flag(name)} must be a finite number of at least 0, not {options[name]}."
             )
     if not 3 <= options["nodes"] <= Limits().members:
-        raise CommandError(f"--nodes must be 3 to {Limits().members}, not {options['nodes']}.")
+        raise CommandError(f"--nodes must be from 3 to {Limits().members}, not {options['nodes']}.")
     if not 0 <= options["loss"] < 1:
         raise CommandError(
             f"--loss must be at least 0 and less than 1, not {options['loss']}. For example, use"
@@ -159,8 +159,8 @@ def _plan(options: dict[str, Any]) -> StudyPlan:
     kills = min(StudyPlan().kills, most) if options["kills"] is None else options["kills"]
     if kills > most:
         raise CommandError(
-            f"--kills {kills} is too many, because two of the {options['nodes']} nodes must remain."
-            f" Use at most {most}, or raise --nodes."
+            f"--kills {kills} is too high, because at least two of the {options['nodes']} nodes"
+            f" must keep running. Use at most {most}, or increase --nodes."
         )
     _check_picture(options["picture"])
     latency, jitter = options["latency"], options["jitter"]

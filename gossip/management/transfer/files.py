@@ -99,9 +99,7 @@ def _sentence(fault: Exception) -> str:
 
 def _of_backup(database: Path, options: Options, spool: Spool) -> ImportPlan:
     if options.format:
-        raise ArchiveFault(
-            "It is a backup, and --format applies only to JSON files. Omit the option"
-        )
+        raise ArchiveFault("--format applies only to JSON files. Omit it to import a backup")
     plan = ImportPlan(spool, options, "a backup", merges=False)
     for found in Progress("read").through(backup_entries(database, options.prefix)):
         if isinstance(found, Damaged):
@@ -145,7 +143,7 @@ def database_of(path: Path) -> Path | None:
     if path.is_dir():
         if not (path / SQLITE_FILE).exists():
             raise ArchiveFault(
-                f"It is a directory without {SQLITE_FILE}, so it isn't a backup. Pass a directory"
+                f"The directory isn't a backup, because it has no {SQLITE_FILE}. Pass a directory"
                 " that `gossipnode backup` created, or a JSON file"
             )
         return path / SQLITE_FILE
@@ -170,8 +168,8 @@ def backup_entries(file: Path, prefix: str) -> Iterator[Entry | Damaged]:
                     yield found
     except sqlite3.Error as error:
         raise ArchiveFault(
-            f"Its entries cannot be read ({error}). Check that it is a complete backup of a node,"
-            " or use another backup"
+            f"The backup's database can't be read ({error}). Check that the backup is complete,"
+            " or use another one"
         ) from error
 
 

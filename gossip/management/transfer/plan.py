@@ -21,7 +21,7 @@ _ENDED: Final = "deleted or expired keys"
 _OWNED: Final = "keys that only their own node may write"
 _LOSSES: Final[dict[Reason, str]] = {
     "rounded": "integers beyond 2^53 are rounded, unless you put them in quotes",
-    "repeated_name": "a name that is repeated in an object keeps only its last value",
+    "repeated_name": "if a JSON object has duplicate names, only the last value is kept",
 }
 
 T = TypeVar("T")
@@ -116,8 +116,8 @@ class ImportPlan:
         if self._tied.count:
             sys.stderr.write(
                 "gossipnode: warning: The file and the node have different entries with the same"
-                f" version for {self._tied}. A delete wins over a value, and hashes decide between"
-                " two values. Check these keys after the import.\n"
+                f" version for {self._tied}. A delete wins over a value. If both are values,"
+                " their hashes determine which is kept. Check these keys after the import.\n"
             )
         if self._deleted:
             verb = "would" if self.options.dry_run else "will"
@@ -196,11 +196,11 @@ class ImportPlan:
     def _result(self, *parts: str) -> str:
         damage = []
         if self.damaged_in_source.count:
-            damage.append(f"left out as damaged in the backup: {self.damaged_in_source}")
+            damage.append(f"skipped keys that are damaged in the backup: {self.damaged_in_source}")
         if self._damaged_at_node.count:
             damage.append(
-                f"left out as damaged at the node: {self._damaged_at_node}; if no peer has such a"
-                " key, delete it and import again, or use --overwrite"
+                f"skipped keys that are damaged on the node: {self._damaged_at_node}. If no peer"
+                " has a copy of them, delete them and import again, or use --overwrite."
             )
         if damage:
             raise GossipError("; ".join([*parts, *damage]))

@@ -195,7 +195,7 @@ def test_host_and_port_variables_override_runserver_default_address():
 
 
 def test_runserver_refuses_host_that_contradicts_its_address():
-    with pytest.raises(ConfigurationError, match=r"^HOST=localhost differs .* 0\.0\.0\.0"):
+    with pytest.raises(ConfigurationError, match=r"^HOST=localhost is set, but .* 0\.0\.0\.0"):
         Launch("runserver", ["0:8000"]).settle({"HOST": "localhost"})
 
 

@@ -8,4 +8,4 @@ def test_import_fails_if_another_package_overwrote_gossip(imported: str) -> None
     overwritten = f"import gossip; del gossip.embed; import {imported}"
     ended = run_python("-c", overwritten, status=1)
     last = ended.stderr.strip().splitlines()[-1]
-    assert last.startswith("ImportError: another package called gossip was installed over")
+    assert last.startswith("ImportError: An unrelated package called gossip has overwritten")

@@ -126,7 +126,7 @@ async def test_stale_socket_of_crashed_local_redis_does_not_block_restart(data_d
 
 async def test_data_directory_too_long_for_socket_path_is_rejected(tmp_path: Path) -> None:
     directory = tmp_path / ("d" * LONGEST_PATH)
-    with pytest.raises(ConfigurationError, match="Set a shorter GOSSIP_DATA_DIR"):
+    with pytest.raises(ConfigurationError, match="Set GOSSIP_DATA_DIR to a shorter path"):
         async with local_redis(directory):
             pass
     assert not directory.exists()

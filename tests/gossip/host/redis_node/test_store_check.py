@@ -125,7 +125,7 @@ async def test_leftover_sqlite_file_is_named_in_log_but_not_in_response(
             [reason] = node.reasons
     [warning] = events(logs, "store_differs")
     assert f"This process uses {store.database}" in warning["detail"]
-    assert "move its file" in warning["detail"]
+    assert "move its database file" in warning["detail"]
     assert "are lost" in warning["detail"]
     assert "GOSSIP_REDIS_PREFIX" in warning["detail"]
     assert warning["worker_host"] == "elsewhere"

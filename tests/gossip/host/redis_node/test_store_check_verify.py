@@ -79,7 +79,7 @@ async def test_local_worker_with_other_file_is_rejected(node, nearby, tmp_path, 
         await node.verify(nearby(other))
     [warning] = logs
     assert "so requests fail" in warning["detail"]
-    assert "move its file" not in warning["detail"]
+    assert "move its database file" not in warning["detail"]
 
 
 @pytest.mark.parametrize(("is_server", "events"), [(True, ["store_differs"]), (False, [])])

@@ -102,7 +102,7 @@ class Cluster:
         begun = self.now
         while not condition():
             if self.now - begun >= within:
-                raise InvariantBroken(f"not within {within} s; {self.describe()}")
+                raise InvariantBroken(f"Condition not met within {within} s: {self.describe()}")
             self.run(every)
         return self.now - begun
 
@@ -247,9 +247,9 @@ class Cluster:
             if host.name in but:
                 continue
             if missing := self.world.ledger.missing(host.node.get):
-                raise InvariantBroken(f"{host.name} lacks what was acknowledged: {missing!r}")
+                raise InvariantBroken(f"{host.name} is missing acknowledged writes: {missing!r}")
             if invented := self.world.ledger.invented(host.node.entries()):
-                raise InvariantBroken(f"{host.name} holds what nobody wrote: {invented!r}")
+                raise InvariantBroken(f"{host.name} has values that nobody wrote: {invented!r}")
         if not self.equal(but=but) or not self.complete(statuses=("active", "suspected"), but=but):
             raise InvariantBroken(self.describe())
 
@@ -277,7 +277,9 @@ class Cluster:
         """Describe what is wrong with the cluster, for people who read a failed test."""
         lines = [f"seed {self.world.seed}, {self.now:.3f} s, {len(self.up)} nodes up"]
         judged = ((host.name, self._misjudged(host, ("active",))) for host in self.up)
-        lines += [f"{name} misjudges {misjudged}" for name, misjudged in judged if misjudged]
+        lines += [
+            f"{name} has wrong statuses: {misjudged}" for name, misjudged in judged if misjudged
+        ]
         lines += [f"{key}: {versions}" for key, versions in self._differing().items()]
         return "\n  ".join([*lines[:30], *self.world.trace.latest])
 

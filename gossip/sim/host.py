@@ -52,14 +52,14 @@ class Host:
     def node(self) -> Machine:
         """The node of the most recent process. Raises `RuntimeError` if none was ever started."""
         if self.process is None:
-            raise RuntimeError(f"{self.name} never started")
+            raise RuntimeError(f"The host {self.name} was never started. Call start() first.")
         return self.process.node
 
     @property
     def services(self) -> Services:
         """The client API of the most recent process. Raises `RuntimeError` if there is none."""
         if self.process is None:
-            raise RuntimeError(f"{self.name} never started")
+            raise RuntimeError(f"The host {self.name} was never started. Call start() first.")
         return Services(self.process, self._world)
 
     @property
@@ -82,7 +82,7 @@ class Host:
     def start(self) -> None:
         """Start a node with the data on the disk."""
         if self.process is not None and self.process.alive:
-            raise RuntimeError(f"{self.name} is already running")
+            raise RuntimeError(f"The host {self.name} is already running.")
         disk, world = self.disk, self._world
         self._starts += 1
         rng = random.Random(f"{world.seed}/{self.name}/{self._starts}")  # noqa: S311  # to repeat

@@ -68,17 +68,19 @@ class Ledger:
         """
         asked, batch = self._open.pop(reply.request, (None, ()))
         if asked != host:
-            raise InvariantBroken(f"{host} answered twice, or what it was not asked: {reply!r}")
+            raise InvariantBroken(f"{host} replied twice, or when it was not asked: {reply!r}")
         # The reply has no entry for a delete that found no value.
         answered = {entry.key for entry in reply.entries}
         found = [each for each in batch if each.value is not None or each.key in answered]
         one = bool(reply.entries) == (reply.refused is None and bool(found))
-        _require(one, "neither or both of two answers", reply)
+        _require(one, "The reply has both entries and an error, or neither", reply)
         self.answers += 1
         if reply.refused is not None:
             self.refused[reply.refused] += 1
             return
-        _require(len(reply.entries) == len(found), "a part of a batch answered", reply)
+        _require(
+            len(reply.entries) == len(found), "The reply is for only a part of the batch", reply
+        )
         for request, entry in zip(found, reply.entries, strict=True):
             self._check(request, entry, read, disk)
             self._acknowledge(entry)
@@ -99,25 +101,25 @@ class Ledger:
         """
         stored = disk.entries.get(delete.key)
         if stored is None or (delete.before and stored.version <= delete.before.version):
-            _require(not required, "no tombstone for a missing key", delete)
+            _require(not required, "A delete stored no tombstone for a missing key", delete)
         else:
             _require(
-                _covers(read(stored.key), stored), "acknowledged before it was visible", stored
+                _covers(read(stored.key), stored), "An acknowledged write isn't visible", stored
             )
             self._acknowledge(stored)
 
     def _check(self, request: Request, entry: Entry, read: Lookup, disk: Disk) -> None:
         same = (entry.key, entry.value) == (request.key, request.value)
-        _require(same, "another write answered", entry)
+        _require(same, "The reply contains the entry of another write", entry)
         newer = request.before is None or entry.version > request.before.version
-        _require(newer, f"acknowledged below {request.before!r}", entry)
-        _require(disk.holds(entry), "acknowledged before it was durable", entry)
-        _require(_covers(read(entry.key), entry), "acknowledged before it was visible", entry)
+        _require(newer, f"The new version is at or below {request.before!r}", entry)
+        _require(disk.holds(entry), "An acknowledged write isn't durable", entry)
+        _require(_covers(read(entry.key), entry), "An acknowledged write isn't visible", entry)
 
     def check_restored(self, host: str, disk: Disk, read: Lookup) -> None:
         """Raise `InvariantBroken` if a restarted node failed to load an entry from its disk."""
         for entry in disk.entries.values():
-            _require(_covers(read(entry.key), entry), f"{host} restarted without it", entry)
+            _require(_covers(read(entry.key), entry), f"{host} restarted without this entry", entry)
 
     def missing(self, read: Lookup) -> list[Entry]:
         """Return the acknowledged entries for which `read` finds nothing or an older entry."""

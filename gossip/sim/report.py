@@ -14,25 +14,25 @@ _COLOURS = ("#0b6e4f", "#b5402a", "#2a5db0")
 def lines(plan: StudyPlan, study: Study) -> Iterator[str]:
     """Yield the results as lines of text."""
     conditions = plan.conditions
-    for_good = " for good" if conditions.loss and conditions.resend is None else ""
+    for_good = " and never resent" if conditions.loss and conditions.resend is None else ""
     yield (
         f"{plan.nodes} nodes, {conditions.latency * 1e3:g} to"
-        f" {(conditions.latency + conditions.jitter) * 1e3:g} ms from one to another,"
+        f" {(conditions.latency + conditions.jitter) * 1e3:g} ms of latency,"
         f" {_percent(conditions.loss)} of the frames lost{for_good}, seed {plan.seed}"
     )
-    formed = "not in time" if study.formed is None else f"{study.formed:.1f} s after the last start"
+    formed = "timed out" if study.formed is None else f"{study.formed:.1f} s after the last start"
     yield f"  every node lists all others: {formed}"
     if study.settled is None:
-        yield "  then traffic fell for more than five minutes, and was not at rest yet"
+        yield "  startup traffic was still decreasing after five minutes"
     else:
-        yield f"  at rest {study.settled:.0f} s later"
-    yield f"  links of a node: {min(study.links)} to {max(study.links)}"
+        yield f"  traffic settled {study.settled:.0f} s later"
+    yield f"  connections per node: {min(study.links)} to {max(study.links)}"
     yield (
-        f"  at rest each node sends {study.frames:.1f} frames and {study.bytes:,.0f} bytes a second"
-        f" ({HEADERS} bytes of headers for each frame included)"
+        f"  an idle node sends {study.frames:.1f} frames and {study.bytes:,.0f} bytes a second"
+        f" ({HEADERS} bytes of headers per frame included)"
     )
     if plan.churn:
-        yield f"  nodes that crashed and came back meanwhile: {study.crashes}"
+        yield f"  nodes that crashed and restarted during the measurement: {study.crashes}"
     yield from _written(study)
     yield _spread("a crashed process is suspected", study.noticed, study.missed)
     yield _spread("a silent host is suspected", study.hosts_noticed, study.hosts_missed)
@@ -41,8 +41,8 @@ def lines(plan: StudyPlan, study: Study) -> Iterator[str]:
     yield _spread("a dead node is removed", study.gone)
     yield f"  running nodes were suspected {study.suspected} times, removed {study.removed} times"
     yield (
-        f"  looked for writes every {WRITE_POLL_INTERVAL * 1e3:g} ms,"
-        f" at lists every {LIST_POLL_INTERVAL * 1e3:g} ms: times are exact to that"
+        f"  resolution: writes were checked every {WRITE_POLL_INTERVAL * 1e3:g} ms,"
+        f" and member lists every {LIST_POLL_INTERVAL * 1e3:g} ms"
     )
 
 
@@ -50,18 +50,18 @@ def _written(study: Study) -> Iterator[str]:
     if not study.everywhere:
         return
     done = [time for time in study.everywhere if time is not None]
-    yield _spread("a write is at a node", study.coverage)
+    yield _spread("a write reaches a node", study.coverage)
     late = len(study.everywhere) - len(done)
-    everywhere = f"{statistics.median(done) * 1e3:.0f} ms in the median" if done else "never"
-    yield f"  a write is everywhere after {everywhere}" + (f", {late} were not" if late else "")
+    everywhere = f"{statistics.median(done) * 1e3:.0f} ms (median)" if done else "never"
+    yield f"  a write reaches all nodes: {everywhere}" + (f", {late} did not" if late else "")
     for share in _SHARES:
         reached = study.reached(share)
         when = "never" if reached is None else f"after {_time(reached)}"
-        yield f"    at {share:4.0%} of the nodes {when} in the median"
+        yield f"    {share:4.0%} of the nodes: {when} (median)"
     if arrived := study.hops.total():
         hops = (f"{away} for {of / arrived:.1%}" for away, of in sorted(study.hops.items()))
         yield f"  hops from the writer to a node: {', '.join(hops)}"
-    yield f"  each node receives it {study.copies:.1f} times"
+    yield f"  each node receives a write {study.copies:.1f} times"
 
 
 def _spread(what: str, times: Sequence[float], never: int = 0) -> str:
@@ -70,8 +70,8 @@ def _spread(what: str, times: Sequence[float], never: int = 0) -> str:
     ordered = sorted(times)
     p99 = ordered[min(int(len(ordered) * 0.99), len(ordered) - 1)]
     return (
-        f"  {what}: {_time(statistics.median(ordered))} in the median, {_time(p99)} in 99 of 100"
-        f" cases, {_time(ordered[-1])} at most"
+        f"  {what}: median {_time(statistics.median(ordered))}, 99th percentile {_time(p99)},"
+        f" maximum {_time(ordered[-1])}"
     )
 
 

@@ -220,10 +220,10 @@ class _Run:
             _, sent = self._sent_in(_LULL)
             if sent >= _FALLS * before and cluster.now - began >= _SETTLE:
                 self._study.settled = cluster.now - began
-                self._progress(f"at rest {self._study.settled:.0f} s later")
+                self._progress(f"traffic settled {self._study.settled:.0f} s later")
                 return
             before = sent
-        self._progress(f"traffic still falls after {_AT_REST_WITHIN:.0f} s")
+        self._progress(f"traffic is still decreasing after {_AT_REST_WITHIN:.0f} s")
 
     def _sent_in(self, seconds: float) -> tuple[int, int]:
         """Run for `seconds`, and return the total frames and bytes sent, including headers."""
@@ -248,7 +248,7 @@ class _Run:
         if plan.churn:
             cluster.run(_AWAY + _SETTLE)
         self._count_notices()
-        self._progress(f"at rest: {study.bytes:.0f} bytes/s from each node")
+        self._progress(f"idle traffic: {study.bytes:.0f} bytes/s from each node")
 
     def _crash(self, end: float) -> None:
         """Kill a random node, and schedule its restart and the next crash.
@@ -296,7 +296,7 @@ class _Run:
         done = [time for time in self._study.everywhere if time is not None]
         if done:
             self._progress(
-                f"{len(done)} of {plan.writes} writes everywhere, last {max(done):.3f} s"
+                f"{len(done)} of {plan.writes} writes reached all nodes within {max(done):.3f} s"
             )
         self._count_notices()
 
@@ -351,7 +351,7 @@ class _Run:
                 self._study.noticed += times
                 self._study.missed += missed
             self._progress(
-                f"{len(times)} lists noticed the end of a {'host' if dark else 'process'}"
+                f"{len(times)} nodes detected the failure of a {'host' if dark else 'process'}"
             )
         self._count_notices()
         if ended:

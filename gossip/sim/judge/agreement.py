@@ -126,7 +126,7 @@ class AgreementChecker:
             if health and not (
                 health.ready if state.says(node, Problem.QUOTA) else is_complete(health)
             ):
-                state.find("unready", node, "", f"its health says {health.reasons}")
+                state.find("unready", node, "", f"its health check reports {health.reasons}")
         for key in state.writes:
             # Treat a 503 like a missing key. If a key's only copy is corrupt, its node keeps
             # responding with 503, while the other nodes report the key as missing.
@@ -138,7 +138,7 @@ class AgreementChecker:
     def _check_readiness(self, health: HealthChecked) -> None:
         state, node = self._state, health.node
         if health.ready and not health.caught_up:
-            state.find("hasty", node, "", f"it is ready, and its health says {health.reasons}")
+            state.find("hasty", node, "", f"the node is ready, but reports {health.reasons}")
         if is_complete(health):
             self._complete.add(node)
         elif node in self._complete:
@@ -146,7 +146,7 @@ class AgreementChecker:
             peers = [state.health.get(peer) for peer in state.running if peer != node]
             only = peers and all(each and each.stale in INCOMPLETE for each in peers)
             if only and not state.says(node, Problem.QUOTA):
-                state.find("unready", node, "", f"no peer has the state: {health.reasons}")
+                state.find("unready", node, "", f"no node has all the data: {health.reasons}")
 
     def _check(self, health: HealthChecked) -> None:
         node = health.node
@@ -188,7 +188,7 @@ class AgreementChecker:
             if write and write.invoked.ttl is None:
                 since = self._lacking[node][key] = before.get(key, now)
                 if now - since >= limit:
-                    state.find("unmarked", node, key, f"it denies {write}, since {since:.3f} s")
+                    state.find("unmarked", node, key, f"missing {write} since {since:.3f} s")
 
     def _compare(self, node: str) -> None:
         state, now = self._state, self._state.now
@@ -206,7 +206,7 @@ class AgreementChecker:
         for (key, value), since in odd.items():
             if now - since >= _LONG + self._repair_delay:
                 state.find(
-                    "healthy", node, key, f"only it shows {value!r:.30}, since {since:.3f} s"
+                    "healthy", node, key, f"no peer has had {value!r:.30} since {since:.3f} s"
                 )
 
     def _differ(self, node: str, peer: str, key: str) -> bool:

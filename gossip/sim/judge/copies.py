@@ -76,7 +76,7 @@ class CopyChecker:
                 if each not in state.running or state.may_have_lost(each, key, at)
             }
             if len(lost) < disks:
-                text = f"on {disks} disks at {at:.3f} s, but lost with those of {sorted(lost)}"
+                text = f"{disks} disks had the write at {at:.3f} s, but only {sorted(lost)} failed"
                 state.find(kind, node, key, text)
 
     def _written(self, completed: WriteCompleted) -> None:
@@ -84,7 +84,7 @@ class CopyChecker:
         wanted = len(completed.members) + 1 if invoked.copies == "all" else invoked.copies
         if completed.confirmed and completed.copies < wanted:
             state.find(
-                "copies", invoked.node, invoked.key, f"it states {completed.copies} of {wanted}"
+                "copies", invoked.node, invoked.key, f"only {completed.copies} of {wanted} copies"
             )
         if state.write_of[invoked].excused:
             return

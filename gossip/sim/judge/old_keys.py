@@ -77,5 +77,5 @@ class OldKeyChecker:
         # The warning may be lost if the process that accepted the value is killed before it logs.
         killed = faults.during(node, *span, FaultKind.KILLED)
         if not (killed or faults.lost_disk(node, key, *span)):
-            text = f"it shows {write}, whose delete is forgotten, and no log names the key"
+            text = f"{write} reappeared without a warning after its tombstone was dropped"
             self._returned.append(Finding("silent", state.now, node, key, text))

@@ -192,9 +192,9 @@ class ReadChecker:
         if health and is_complete(health) and health.at == read.at:
             for key in read.unsure:
                 if not any(each.key == key for each in self._damages(node)):
-                    state.find("unsure", node, key, "the node is ready, but answers 503")
+                    state.find("unsure", node, key, "the node is ready, but a read failed with 503")
         if (size := sum(map(len, filter(None, read.values.values())))) > _OF_PEERS * state.quota:
-            state.find("quota", node, "", f"it holds {size} bytes with a quota of {state.quota}")
+            state.find("quota", node, "", f"{size} stored bytes exceed the quota of {state.quota}")
 
     def _damages(self, node: str) -> list[InjectedFault]:
         return self._faults.during(node, -inf, self._state.now, FaultKind.DAMAGED)
@@ -202,9 +202,9 @@ class ReadChecker:
     def _written(self, node: str, key: str, value: bytes) -> TrackedWrite | None:
         write = self._state.writes[key].by_value.get(value)
         if write is None:
-            self._state.find("invented", node, key, f"nobody wrote {value!r:.40}")
+            self._state.find("invented", node, key, f"no client wrote {value!r:.40}")
         elif write.refused:
-            self._state.find("refused", node, key, f"it shows {write}, which was refused")
+            self._state.find("refused", node, key, f"a read returned the rejected write {write}")
         return None if write is None or write.refused else write
 
     def _read_present(self, node: str, write: TrackedWrite) -> None:
@@ -218,7 +218,7 @@ class ReadChecker:
             self._learn(node, write)
             memory.shown = write
         if write.invoked.ttl is not None and self._overdue(node, write, write.invoked.ttl):
-            state.find("late", node, write.invoked.key, f"it still shows {write}")
+            state.find("late", node, write.invoked.key, f"a read returned {write} after it expired")
 
     def _read_absent(self, read: Read, key: str, ahead: float) -> None:
         state, node = self._state, read.node
@@ -239,9 +239,9 @@ class ReadChecker:
             later = [each for each in known if each.follows & write.bit]
             kind = "back" if later and later[-1].invoked.value is None else "lost"
             what = later[-1] if later else "a write that its cluster had"
-            state.find(kind, node, key, f"it shows {write}, which was followed by {what}")
+            state.find(kind, node, key, f"a read returned {write}, which was followed by {what}")
         elif write.bit & knowledge.replaced:
-            state.find("back", node, key, f"it shows {write} again")
+            state.find("back", node, key, f"a read returned {write} after it was replaced")
 
     def _absent(
         self, node: str, key: str, knowledge: Knowledge, ahead: float, kind: str = ""
@@ -259,9 +259,9 @@ class ReadChecker:
             if state.memories[node][key].inherited:
                 kind = "denied"
             kind = kind or ("early" if due and due[-1].invoked.ttl is not None else "lost")
-            state.find(kind, node, key, f"absent in place of {', '.join(map(str, due))}")
+            state.find(kind, node, key, f"the key is missing despite {', '.join(map(str, due))}")
         elif state.memories[node][key].damaged:
-            state.find("denied", node, key, "absent in place of a damaged row")
+            state.find("denied", node, key, "a corrupt key was reported as missing")
         return []
 
     def _overdue(self, node: str, write: TrackedWrite, ttl: float) -> bool:
@@ -343,7 +343,7 @@ class ReadChecker:
         has_all = all(state.values[node].get(each.key) is not None for each in batch)
         must_skip = write.invoked.copies == 1 and write.invoked.stale not in INCOMPLETE
         if has_all or must_skip:
-            state.find("quota", node, write.invoked.key, "it refuses a delete for lack of room")
+            state.find("quota", node, write.invoked.key, "the quota caused a delete to be rejected")
 
     def _check_not_found(self, delete: TrackedWrite, knowledge: Knowledge) -> None:
         """Check that the key really could be missing when a delete returned "not found".

@@ -60,7 +60,8 @@ class WatchChecker:
             self._lagging[node, key] = since, value
             if read.at - since > _PROMPTLY:
                 text = (
-                    f"readers see {value!r:.30} since {since:.3f} s, watchers {view.get(key)!r:.30}"
+                    f"reads have returned {value!r:.30} since {since:.3f} s,"
+                    f" but watchers still have {view.get(key)!r:.30}"
                 )
                 state.find("unheard", node, key, text)
 
@@ -70,7 +71,7 @@ class WatchChecker:
         self._lagging.pop((node, key), None)
         if notified.value is not None:
             if view.get(key) == notified.value:
-                state.find("twice", node, key, f"the watcher heard {notified.value!r:.30} again")
+                state.find("twice", node, key, f"a watcher received {notified.value!r:.30} twice")
             self._deletes[node, key] = 0, state.memories[node][key].now.followed
         else:
             # All delete notifications for a key look alike. To detect a duplicate, check whether
@@ -88,5 +89,5 @@ class WatchChecker:
             # and then notifies the watcher a second time.
             dropped = state.memories[node][key].dropped_at >= state.running[node].at
             if count and count >= len(causes) and not dropped:
-                state.find("twice", node, key, "the watcher heard the same delete again")
+                state.find("twice", node, key, "a watcher received the same delete twice")
         view[key] = notified.value

@@ -55,7 +55,7 @@ class Exchanges:
     def receive(self, link: Link, message: Envelope, body: Body) -> None:  # noqa: C901  # one short case for each exchange
         """Handle a point-to-point message. Reject it if the peer is legacy or hasn't joined."""
         if not link.joined or not link.native:
-            why = "it sent a request or a response before it had sent a signed `join`"
+            why = "The peer sent a request or a response before its signed `join` message."
             self._context.reject(link, "not-joined", why)
             return
         anti_entropy = self._sets[message.about]

@@ -47,7 +47,7 @@ class ForwardingHub:
     ) -> OpenLink:
         """Start forwarding an incoming connection. Only the worker opens outgoing connections."""
         if dialed is not None:
-            raise ValueError("only the process that runs the node dials")
+            raise ValueError("Only the process that runs the node can open connections to peers.")
         link = ForwardedLink(wire, self._upstream, self._tasks)
         path = protocol.LOCAL_PEER if remote_is_loopback else protocol.PEER
         self._tasks.start(link.forward(path + protocol.BY_TLS if tls else path))

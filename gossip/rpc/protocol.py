@@ -181,7 +181,7 @@ def _encode_text(value: object) -> str:
     """
     if isinstance(value, str):
         return str.__str__(value)
-    raise TypeError(f"cannot encode {type(value).__name__}")
+    raise TypeError(f"An object of type {type(value).__name__} can't be sent to another process.")
 
 
 encode: Final = msgspec.msgpack.Encoder(enc_hook=_encode_text).encode

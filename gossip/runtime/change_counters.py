@@ -80,9 +80,9 @@ def _memory_file(name: str) -> int:
 
         descriptor: int = ctypes.CDLL(None).memfd_create(name.encode(), _MFD_CLOEXEC)
     except (ImportError, AttributeError) as error:
-        raise OSError("this system has no memfd_create") from error
+        raise OSError("memfd_create() isn't available on this system.") from error
     if descriptor < 0:
-        raise OSError("memfd_create failed")
+        raise OSError("memfd_create() couldn't create a shared memory file.")
     return descriptor
 
 

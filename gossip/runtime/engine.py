@@ -125,7 +125,7 @@ class Engine:
     def incarnation(self) -> int:
         """The incarnation number that was saved for this run. Available after `prepare`."""
         if self._started is None:
-            raise RuntimeError("the engine is not prepared")
+            raise RuntimeError("The engine is not prepared. Call prepare() first.")
         return self._started.incarnation
 
     @property
@@ -215,7 +215,7 @@ class Engine:
             development: Whether to register the engine as this process's development node.
         """
         if self._started is None:
-            raise RuntimeError("the engine is not prepared")
+            raise RuntimeError("The engine is not prepared. Call prepare() first.")
         (registry.register_development if development else registry.register)(self)
         if not self._components.offline_dir:
             # Don't record this start when serving a backup, which should show only the history of
@@ -269,7 +269,7 @@ class Engine:
     @property
     def _prepared(self) -> Driver:
         if self._driver is None:
-            raise RuntimeError("the engine is not prepared")
+            raise RuntimeError("The engine is not prepared. Call prepare() first.")
         return self._driver
 
     def _on_task_done(self, task: asyncio.Task[None]) -> None:

@@ -187,7 +187,7 @@ def _run_without_loop(work: Coroutine[Any, Any, T]) -> T:
     except StopIteration as done:
         result: T = done.value
         return result
-    raise RuntimeError("a reader without an event loop must not suspend")
+    raise RuntimeError("A synchronous read tried to wait for async I/O without an event loop.")
 
 
 def _timeout_message() -> str:

@@ -126,7 +126,7 @@ class JoinHandler:
         try:
             self._table.introduced(link, join.row or b"")
         except EntryFault as fault:
-            context.reject(link, fault.reason, f"the member row in its `join` is invalid ({fault})")
+            context.reject(link, fault.reason, f"The peer's `join` has an invalid `row`: {fault}")
             context.close(link, CloseCode.FAULTS, "not a valid record")
             return
         self._table.read_clock(link, join.timestamp, late=link.dialed is None)

@@ -44,7 +44,7 @@ def checked_name(name: object) -> str:
 def checked_value(value: object) -> str:
     """Validate and return a tag value. Raises `EntryFault("tag")` if it is invalid."""
     if not isinstance(value, str):
-        raise EntryFault("tag", f"the value of a tag is text, not {type(value).__name__}")
+        raise EntryFault("tag", f"a tag's value must be a string, not {type(value).__name__}")
     try:
         value.encode()
     except UnicodeEncodeError:

@@ -330,7 +330,7 @@ class UserMessages:
             return
         if post.to not in ("", self._me) or sum(map(len, post.items)) > self._limits.frame_sent:
             most = self._limits.frame_sent
-            why = f"its messages are addressed to another node, or exceed {most:,} bytes"
+            why = f"The messages are addressed to another node, or exceed {most:,} bytes."
             raise FrameFault("post", why)
         member = self._table.get(link.peer or "")
         key = link.proven.node_key if link.proven else ""
@@ -351,7 +351,7 @@ class UserMessages:
             self._context.refuse("post-origin")
             return
         if len(framed(replace(post, flood=True))) + TAG_SIZE > self._limits.frame_sent:
-            raise FrameFault("post", f"its messages exceed {self._limits.frame_sent:,} bytes")
+            raise FrameFault("post", f"The frame exceeds {self._limits.frame_sent:,} bytes.")
         age = (self._table.clocks.majority_time() - post.at) / 1000
         messages = self._read(member, post, age)
         self._seen[name] = None
@@ -421,9 +421,9 @@ class UserMessages:
                 # Unknown fields are forwarded too, so they must be UTF-8 and of bounded depth.
                 item = _item(text.decode())
                 if canonical_json.depth_exceeds(text, limits.depth + 1):
-                    raise FrameFault("post", f"a message is nested deeper than {limits.depth}")
+                    raise FrameFault("post", f"A message is nested deeper than {limits.depth}.")
                 if not all(fields.is_text(t, limits.key) for t in (item.topic, item.reply or "-")):
-                    raise FrameFault("post", f"a topic must have 1 to {limits.key} bytes")
+                    raise FrameFault("post", f"A topic must be 1 to {limits.key} bytes long.")
                 value = canonical_json.normalise(bytes(item.value), limits)
                 position = None if post.to else (post.run, post.n, index)
                 deadline = self._deadlines.of(item, member, age - _CLOCKS_DIFFER)
@@ -433,7 +433,7 @@ class UserMessages:
                     )
                 )
         except (EntryFault, *MALFORMED) as error:
-            raise FrameFault("post", f"a message is invalid: {error}") from None
+            raise FrameFault("post", f"The frame contains an invalid message: {error}") from None
         return tuple(messages)
 
     def _take(

@@ -96,5 +96,5 @@ async def test_closing_hub_closes_both_sides_of_open_connection(upstream):
 
 
 async def test_hub_rejects_outgoing_connection(upstream):
-    with pytest.raises(ValueError, match="only the process that runs the node"):
+    with pytest.raises(ValueError, match="Only the process that runs the node"):
         upstream.hub.opened(MemoryWire(), dialed="ws://a.example/ws")

@@ -98,7 +98,7 @@ class UnsupportedView(ConsulView):
         raise UnsupportedFeature(f"{request.method} {request.path[:200]!r}")
 
     async def get(self, _request: Request) -> HttpResponseBase:
-        raise AssertionError("`initial` has refused the request")
+        raise AssertionError("initial() should have rejected this request.")
 
     put = post = delete = get
 

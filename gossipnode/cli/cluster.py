@@ -133,7 +133,7 @@ def tag(
     if name is not None and value is None and "=" in name:
         name, _, value = name.partition("=")
     if delete and (name is None or value is not None):
-        line = "--delete takes a NAME and no VALUE, as in `gossipnode tag role --delete`."
+        line = "--delete needs a NAME without a VALUE, as in `gossipnode tag role --delete`."
         raise Failure(line, ExitCode.USAGE)
     if ttl is not None and value is None:
         line = "--ttl needs a NAME and a VALUE, as in `gossipnode tag role web --ttl 60`."
@@ -180,7 +180,7 @@ def forget(
     A removed member is listed again if it rejoins the cluster.
     """
     if bool(named) == lost:
-        raise Failure("Name the members to forget, or give --lost, but not both.", ExitCode.USAGE)
+        raise Failure("Pass either the members to forget or --lost, but not both.", ExitCode.USAGE)
     with node(url, token, safe_to_repeat=True) as client:
         listed = client.members(StatusChoice.LOST if lost else StatusChoice.ALL)
         # The name of an active member may also be the name of an absent member that it replaced.
@@ -190,7 +190,7 @@ def forget(
         # Look up all the members before removing any, so that a typo changes nothing.
         chosen = [_find(each, listed) for each in named] if named else listed
         if not chosen:
-            print_stderr("This node lists no member as lost, so there is nothing to forget.")
+            print_stderr("No member has the status `lost`, so there is nothing to forget.")
         for node_id in dict.fromkeys(member.node_id for member in chosen):
             client.forget(node_id)
             print_line(f"forgot {in_line(node_id)}")

@@ -68,7 +68,7 @@ def node(url: str | None, token: str | None, *, safe_to_repeat: bool = False) ->
             line = with_path_advice(line, url)
         in_site = os.access("manage.py", os.F_OK) and not os.access("gossipnode", os.F_OK)
         if isinstance(error, Unreachable) and in_site:
-            line += " If your site's node serves no HTTP, use gossip.services in `manage.py shell`."
+            line += " If your site has no HTTP API, use gossip.services in `manage.py shell`."
         elif isinstance(error, Unreachable) and not (url or os.environ.get("GOSSIP_URL")):
             line += " To use a node at another address, pass --url or set GOSSIP_URL."
         code = _EXIT_CODES.get(type(error).__name__, ExitCode.FAILED)

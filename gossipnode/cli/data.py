@@ -163,7 +163,9 @@ def delete(
     if prefix and if_version is not None:
         raise Failure("Use either --prefix or --if-version, but not both.", ExitCode.USAGE)
     if dry_run and not prefix:
-        raise Failure("--dry-run needs --prefix. To check one key, use `get`.", ExitCode.USAGE)
+        raise Failure(
+            "--dry-run needs --prefix. To check one key, use `gossipnode get`.", ExitCode.USAGE
+        )
     if prefix and "" in (url, ctx.find_root().params["url"]):
         # Don't fall back to the default URL. An unset variable in a script could otherwise delete
         # keys in the wrong cluster.

@@ -106,8 +106,8 @@ def _refuse_unused(name: str, given: "Namespace") -> None:
     if name not in BY_URL:
         option = "--token" if given.url is None else "--url"
         raise Failure(
-            f"`{name}` works only on this machine, so it takes no {option}. Remove that option, and"
-            " run the command on the node's machine.",
+            f"`{name}` works only on this machine, so it doesn't accept {option}. Remove that"
+            " option, and run the command on the node's machine.",
             ExitCode.USAGE,
         )
     if given.url is None:

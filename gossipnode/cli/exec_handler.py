@@ -132,7 +132,8 @@ class Program:
         status = code if code >= 0 else 128 - code
         if status != 0:
             print_stderr(
-                f"--exec ended with exit code {status}" + (f" for {subject!r}" if subject else "")
+                f"The --exec program exited with code {status}"
+                + (f" for {subject!r}" if subject else "")
             )
         return status, read
 
@@ -161,8 +162,8 @@ class Program:
         except OSError as error:
             release_signals()
             line = (
-                f"--exec cannot run {self._words[0]!r}: {error.strerror}. If it is a script, check"
-                " that its first line names an interpreter, as in `#!/bin/sh`."
+                f"Can't run the --exec program {self._words[0]!r}: {error.strerror}. If it is a"
+                " script, check that its first line names an interpreter, as in `#!/bin/sh`."
             )
             raise Failure(line, ExitCode.FAILED) from error
         finally:

@@ -75,7 +75,7 @@ def ask(
     """
     if to is not None:
         if count not in {None, 1}:
-            raise Failure("--to asks one member, so --count can only be 1.", ExitCode.USAGE)
+            raise Failure("--count must be 1 when you use --to. Remove --count.", ExitCode.USAGE)
         count = 1
     given = _value(value, parse=parse)
     replied: set[str] = set()

@@ -51,7 +51,7 @@ Listing their common prefix could return a million other keys.
 """
 _LONGEST_TTL: Final = 3_155_760_000
 """The longest TTL that a node accepts, in seconds (100 years)."""
-_UNCHECKED: Final = "this import may delete keys or skip edited values without naming them"
+_UNCHECKED: Final = "this import may delete keys or skip edited values without a warning"
 
 
 def transfer(name: str, given: Namespace) -> None:

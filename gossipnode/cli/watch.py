@@ -113,8 +113,8 @@ class Debouncer(Generic[T]):
                 # The changes to retry after a failed `--exec`, plus the new changes, exceed the
                 # limit. Drop the oldest ones.
                 print_stderr(
-                    f"Too many changes are waiting for --exec to succeed, so the oldest"
-                    f" {len(burst) - MAX_BURST_ITEMS:,} won't be passed to it again."
+                    f"The --exec program failed and too many changes are queued, so the oldest"
+                    f" {len(burst) - MAX_BURST_ITEMS:,} won't be retried."
                 )
             self._burst, self._failed, self._due = {}, [], math.inf
             self._changed.notify_all()
@@ -195,7 +195,7 @@ def watch(
         raise Failure("--members can't be combined with a PREFIX or --exact.", ExitCode.USAGE)
     if debounce is not None and not 0 < debounce <= LONGEST_QUIET:
         raise Failure(
-            f"--debounce must be above 0 and at most {LONGEST_QUIET:g} seconds, but it is"
+            f"--debounce must be greater than 0 and at most {LONGEST_QUIET:g} seconds, but it is"
             f" {debounce:g}.",
             ExitCode.USAGE,
         )
@@ -231,7 +231,7 @@ def watch(
             if (status := deliver(report, program)) == 0:
                 delay = FIRST_DELAY
             elif renders and not once:
-                print_stderr(f"--exec runs again in {delay:g} s")
+                print_stderr(f"Retrying the --exec program in {delay:g} s.")
                 bursts.repeat(burst, delay)
                 delay = min(2 * delay, LONGEST_DELAY)
             return status

@@ -115,7 +115,7 @@ def _url(text: str) -> httpx.URL:
     elif url.scheme not in {"http", "https"} or not url.host:
         advice = "It must start with http:// or https:// and a host name"
     elif url.query or url.fragment:
-        advice = "Remove the part that starts with ? or #, to get a plain address"
+        advice = "Use an address without a query string or a fragment"
     else:
         return url
     raise BadRequest(f"{shown!r} can't be used as a node's URL. {advice}, as in {DEFAULT}.")

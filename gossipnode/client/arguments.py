@@ -91,7 +91,7 @@ def checked_timeout(timeout: object) -> float:
     seconds = math.inf if timeout is None else as_float("timeout", timeout)
     if seconds <= 0:
         raise BadRequest(
-            f"timeout is {timeout!r}, so every request would time out at once."
+            f"timeout is {timeout!r}, so every request would time out immediately."
             " Pass a positive number of seconds."
         )
     return min(seconds, LONGEST_TIMEOUT)
@@ -116,5 +116,5 @@ def _wrong_type(name: str, expected: str, given: object) -> BadRequest:
     if isinstance(given, timedelta):
         message += " To convert a timedelta to seconds, call its total_seconds() method."
     elif isinstance(given, Enum):
-        message += " Pass the member's value instead."
+        message += " Pass the enum member's .value instead."
     return BadRequest(message)

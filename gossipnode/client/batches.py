@@ -237,7 +237,7 @@ class Export:
         """Add a chunk of the response, and return the lines that it completes, with line breaks."""
         *lines, self._rest = (self._rest + received).split(b"\n")
         if len(self._rest) > LONGEST:
-            error = UnexpectedAnswer("The export has a line that is longer than any node's entry.")
+            error = UnexpectedAnswer("The export has a line that is too long to be a valid entry.")
             raise with_hint(error, CHECK_URL)
         if lines and not self.has_begun:
             if b'"gossipnode-state"' not in lines[0]:
@@ -263,8 +263,8 @@ def _check_inside(path: PurePath, listed: KeyPage) -> None:
     for entry in listed.entries():
         if not f"{entry.key}/".startswith(f"{path}/"):
             raise BadRequest(
-                f"The prefix {path!r} also matches {entry.key!r}, because a path has no trailing"
-                f" slash. Pass a string instead, such as '{path}/'. Some keys inside that folder"
+                f"The prefix {path!r} also matches {entry.key!r}, because pathlib removes trailing"
+                f" slashes. Pass a string instead, such as '{path}/'. Some keys under that prefix"
                 " may already have been deleted."
             )
 
@@ -292,7 +292,7 @@ def _write_text(write: Write) -> bytes:
         payload["delete"] = True
     else:
         raise BadRequest(
-            f"The write of {write.key!r} has both a value and delete=True. Pass only one of them.",
+            f"The Write for {write.key!r} has both a value and delete=True. Pass only one of them.",
             key=write.key,
         )
     try:

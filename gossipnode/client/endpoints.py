@@ -344,7 +344,7 @@ def required_version(
 ) -> int | None:
     """Convert the condition arguments to an `ifVersion` value. Raises `BadRequest`."""
     if if_absent and if_version not in (None, 0):
-        raise BadRequest("if_absent and if_version contradict each other. Pass only one of them.")
+        raise BadRequest("if_absent can't be combined with if_version. Pass only one of them.")
     if only_if is None:
         return 0 if if_absent else if_version
     if if_absent or if_version is not None:
@@ -355,8 +355,8 @@ def required_version(
     if isinstance(only_if, AtVersion) and type(only_if.version) is int and only_if.version > 0:
         return only_if.version
     raise BadRequest(
-        f"only_if is {only_if!r:.80}, but must be Absent() or AtVersion() with a positive integer."
-        " Import these classes from gossipnode.client."
+        f"only_if must be Absent(), or AtVersion(n) with a positive integer n, but it is"
+        f" {only_if!r:.80}. Import these classes from gossipnode.client."
     )
 
 

@@ -36,8 +36,8 @@ class GuardedIterator(AsyncGenerator[T, None]):
 
         if self._was_cancelled:
             raise BadRequest(
-                "This iterator has ended, because a wait for its next item timed out or was"
-                " cancelled. Start a new one, and read it in a task of its own without a timeout."
+                "This iterator is closed, because an earlier read timed out or was cancelled."
+                " Create a new iterator, and read it in a separate task without a timeout."
             )
         try:
             return await self._items.asend(value)

@@ -100,7 +100,7 @@ class Write:
         if self.value is _NO_VALUE:
             if not self.delete:
                 message = (
-                    f"The write of {self.key!r} has no value. Pass a value (None for JSON's null),"
+                    f"The Write for {self.key!r} has no value. Pass a value (None for JSON's null),"
                     " or pass delete=True."
                 )
                 raise BadRequest(message, key=self.key)

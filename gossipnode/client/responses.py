@@ -257,7 +257,7 @@ def _known_error(
     # Release 0.2 rejects `copies` in a request body. It ignores `copies` in a query string, which
     # `require_copies` detects.
     if older_nodes.rejects_field(status, message, "copies"):
-        error = Unsupported("The node is too old for `copies`, so nothing was written.")
+        error = Unsupported("The node is too old to support `copies`, so nothing was written.")
         return with_hint(error, UPGRADE)
     return _error_by_status(response, payload)
 
@@ -310,9 +310,7 @@ def _throttled(response: httpx.Response, *, is_overloaded: bool) -> Unavailable:
     seconds = parse_retry_after(response)
     error: Unavailable
     if is_overloaded:
-        error = Congested(
-            "The node has too many messages or requests waiting, so nothing was sent."
-        )
+        error = Congested("The node has too many queued messages or requests, so nothing was sent.")
     else:
         server = describe_server(response.request)
         error = Unavailable(

@@ -257,7 +257,7 @@ class Attempts:
             # There is no limit on the wait, so wait until at least one node may be contacted.
             node = min(waits, key=waits.__getitem__)
             if waits[node] > delay:
-                _log.warning("%s Waiting for the rate limit to end.", as_sentence(errors[node]))
+                _log.warning("%s Waiting for the rate limit to reset.", as_sentence(errors[node]))
                 delay = waits[node]
         else:
             # Wait for the shortest `Retry-After`, if it is within `max_wait`. Without this wait,

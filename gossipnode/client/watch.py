@@ -280,7 +280,7 @@ class Watcher(Generic[T]):
         is_over = left < 0.01
         if is_over and self._has_started:
             timeout = WaitTimeout(f"Timed out while waiting for the key {self._target.name!r}.")
-            raise with_hint(timeout, "Check the key's spelling, or allow more time.")
+            raise with_hint(timeout, "Check the key's spelling, or increase the timeout.")
         if self._move_to is not None:
             log_move(self.node, self._move_to, self.nodes)
             self.node, self._move_to, self._complete = self._move_to, None, False
@@ -316,7 +316,7 @@ class Watcher(Generic[T]):
         if waits[self.node] > delay and not self._keeps_trying:
             # Warn that a rate limit is delaying the start of the watch. If `_keeps_trying` is true,
             # skip this warning, because `_fail()` has logged one for the first failure.
-            _log.warning("%s Waiting for the rate limit to end.", as_sentence(self._errors[-1]))
+            _log.warning("%s Waiting for the rate limit to reset.", as_sentence(self._errors[-1]))
         return waits[self.node]
 
     @property

@@ -186,8 +186,8 @@ class SeenVersions:
                 self._forget(key)
         if count := self._reverted + len(gone):
             _log.warning(
-                "The node has lost or forgotten changes, for example because it was restored from a"
-                " backup. The watch reports the node's current state of the affected keys (%d).",
+                "The node is missing earlier changes, for example because it was restored from a"
+                " backup. Reporting the current state of the %d affected key(s).",
                 count,
             )
         self._unseen, self._reverted = set(), 0

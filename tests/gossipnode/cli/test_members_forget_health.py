@@ -57,7 +57,7 @@ def test_health_is_degraded_until_forget_command_removes_dead_member(tmp_path: P
         assert script("forget", ids[0]).code == script("forget", ids[1]).code == 4
         assert first.client.statuses()[ids[2]] == "lost"
         assert script("forget", "--lost") == Ended(0, f"forgot {ids[2]}\n")
-        nobody = "gossipnode: This node lists no member as lost, so there is nothing to forget.\n"
+        nobody = "gossipnode: No member has the status `lost`, so there is nothing to forget.\n"
         assert script("forget", "--lost") == Ended(0, "", nobody)
         assert script("health").code == 0
         eventually(lambda: Script(url(second), tmp_path)("health").code == 0)

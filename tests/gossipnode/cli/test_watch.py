@@ -56,7 +56,7 @@ def test_wait_command_exits_when_awaited_value_is_available_or_timeout_expires(
     assert (late.code, late.output) == (124, "")
     assert late.errors == (
         "gossipnode: Timed out while waiting for the key 'never'. Check the key's spelling, or"
-        " allow more time.\n"
+        " increase the timeout.\n"
     )
 
 
@@ -113,7 +113,7 @@ def test_watch_passes_key_and_value_to_exec_without_shell_expansion(
         assert process.stderr is not None
         node.client.set(f"exec/{hostile}", hostile)
         assert process.stdout.readline() == f"$HOME * set exec/{hostile}={hostile}\n"
-        assert "--exec ended with exit code 3" in process.stderr.readline()
+        assert "The --exec program exited with code 3" in process.stderr.readline()
         node.client.set("exec/large", "x" * 131_000)
         assert process.stdout.readline() == f"$HOME * set exec/large={'x' * 131_000}\n"
         node.client.delete("exec/large")
@@ -138,8 +138,8 @@ def test_watch_reports_exec_program_that_cannot_run(
     done = script("watch", "broken/", "--current", "--exec", quote(str(program)))
     assert (done.code, done.output) == (1, "")
     assert done.errors == (
-        f"gossipnode: --exec cannot run '{program}': Exec format error. If it is a script, check"
-        " that its first line names an interpreter, as in `#!/bin/sh`.\n"
+        f"gossipnode: Can't run the --exec program '{program}': Exec format error. If it is a"
+        " script, check that its first line names an interpreter, as in `#!/bin/sh`.\n"
     )
 
 
@@ -290,8 +290,10 @@ def test_debounced_watch_retries_program_that_fails_on_initial_values(
         node.client.set("render/b", 2)
         assert process.stdout.readline() == "set\trender/b\t2\n"
         process.terminate()
-        pauses = [line for line in process.stderr if "again" in line]
-    assert pauses == [f"gossipnode: --exec runs again in {seconds} s\n" for seconds in (1, 2)]
+        pauses = [line for line in process.stderr if "Retrying" in line]
+    assert pauses == [
+        f"gossipnode: Retrying the --exec program in {seconds} s.\n" for seconds in (1, 2)
+    ]
 
 
 @pytest.mark.parametrize("current", [True, False])

@@ -121,7 +121,7 @@ def test_truncated_or_html_export_response_raises() -> None:
 
 
 def test_write_requires_value_but_accepts_none() -> None:
-    with pytest.raises(BadRequest, match="The write of 'k' has no value"):
+    with pytest.raises(BadRequest, match="The Write for 'k' has no value"):
         Write("k", ttl=5)
     assert Write("k", None).value is Write("k", delete=True).value is None
 
@@ -130,7 +130,7 @@ def test_set_rejects_if_absent_combined_with_if_version(
     connect: Connect, node: NodeProcess
 ) -> None:
     client = connect(url(node))
-    with pytest.raises(BadRequest, match="if_absent and if_version"):
+    with pytest.raises(BadRequest, match="can't be combined with if_version"):
         client.set("two/conditions", 1, if_absent=True, if_version=3)
     assert client.get("two/conditions") is None
 

@@ -1,10 +1,10 @@
-// Swagger UI for our own OpenAPI document. It sends no request to any other host.
+// Show the node's OpenAPI document in Swagger UI, without sending requests to any other host.
 window.addEventListener("load", () => {
   window.SwaggerUIBundle({
     url: document.getElementById("interface").dataset.schema,
     dom_id: "#interface",
     deepLinking: true,
-    // The list of schemas is three times as long as that of the requests, so it starts folded.
+    // Collapse the list of schemas, because it's three times as long as the list of endpoints.
     defaultModelsExpandDepth: 0,
     validatorUrl: null,
     persistAuthorization: false,

@@ -1,16 +1,17 @@
-// Keeps the status page current: loads the same page again, and replaces what differs.
+// Keep the status page up to date by fetching it periodically and replacing the parts that changed.
 //
-// Only the server makes markup and words. Data from others is text, there and here.
+// The server renders the page's HTML. Both the server and this script insert untrusted data only
+// as text, never as markup.
 
-const PAUSE = 2_000; // ms between two requests
-const WITHIN = 8_000; // ms for one answer
-const TYPING = 200; // ms from the last key to the search
-const HOURS = 6; // that the charts show
-const HEIGHT = 120; // px, of a chart
-const REDRAW = 60_000; // ms: samples come once a minute
+const PAUSE = 2_000; // The delay between requests, in milliseconds.
+const WITHIN = 8_000; // The request timeout, in milliseconds.
+const TYPING = 200; // The delay between the last keystroke and the search, in milliseconds.
+const HOURS = 6; // The time span of the charts.
+const HEIGHT = 120; // The height of a chart, in pixels.
+const REDRAW = 60_000; // The node records a sample once a minute, so redraw the charts that often.
 
 const at = (id) => document.getElementById(id);
-const NODE = location.pathname.replace(/\/?$/, "/"); // "/", or the path of the page
+const NODE = location.pathname.replace(/\/?$/, "/"); // The page's path, with a trailing slash.
 // Browsers refuse to fetch a URL with a password in it, and the page's own URL may have one.
 const address = (path) => location.origin + NODE + path;
 
@@ -37,12 +38,14 @@ function prepare(root) {
     time.textContent = moment.toLocaleString(undefined, { ...day, ...options });
   }
   for (const element of root.querySelectorAll("[data-scripted]")) element.hidden = false;
-  // The script searches while somebody types, so no button is needed.
+  // Hide the search button, because this script searches as the user types.
   for (const button of root.querySelectorAll("form[role=search] button")) button.hidden = true;
 }
 
-// Make `old` equal to `fresh`, but keep the elements that are in both, with their focus, their input
-// and whether they are open.
+// Updating the page
+//
+// `merge()` updates `old` to match `fresh`. It reuses the elements that are in both, so that they
+// keep their focus, any text that the user typed, and their expanded or collapsed state.
 
 const named = (node) => node.id || node.dataset?.name;
 
@@ -87,7 +90,7 @@ async function look() {
   const number = asked += 1;
   try {
     const fresh = await read(location.origin + location.pathname + location.search);
-    if (number !== asked) return; // a later request is under way
+    if (number !== asked) return; // Ignore this response, because a newer request has started.
     prepare(fresh);
     merge(document.body, fresh.body);
     document.title = fresh.title;
@@ -135,17 +138,20 @@ document.addEventListener("input", ({ target }) => {
   typing = setTimeout(search, target.type === "text" ? TYPING : 0, target.form);
 });
 
-// Writing. The page asks for the token once, and forgets it when the tab closes.
+// Editing keys
+//
+// The page asks for the access token once, and keeps it until the tab is closed.
 
 const TOKEN = "gossip-token";
-const seen = new WeakMap(); // by form: the version that the user began to change
+const seen = new WeakMap(); // Maps each form to the key's version when the user started editing.
 
 document.addEventListener("focusin", ({ target }) => {
   const form = target.closest?.("form.write");
   if (form && !seen.has(form)) seen.set(form, form.dataset.tag);
 });
 
-// Browsers resolve the segments "." and "..", even as "%2E". The node decodes the slash.
+// Browsers normalize the path segments "." and "..", even if the dots are percent-encoded. For those
+// keys, encode the preceding slash instead. The node decodes it.
 const pathOf = (key) => `gossip/data${key === "." || key === ".." ? "%2F" : "/"}${encodeURIComponent(key)}`;
 
 async function write(form, removes) {
@@ -154,7 +160,7 @@ async function write(form, removes) {
   const headers = { "Content-Type": "application/json" };
   if (token) headers.Authorization = `Bearer ${token}`;
   if (tag) headers["If-Match"] = `"${tag}"`; else headers["If-None-Match"] = "*";
-  // A PUT without the `ttl` of the address would make the value last for ever.
+  // Keep the `ttl` parameter in the form's URL, because a PUT without it would remove the expiry.
   const path = form.dataset.href ?? pathOf(form.elements.key.value);
   if (removes) return fetch(address(path.split("?")[0]), { method: "DELETE", headers });
   return fetch(address(path), { method: "PUT", headers, body: form.elements.value.value });
@@ -172,9 +178,9 @@ async function save(form, removes) {
   }
   const told = await answer?.json().catch(() => null);
   if (answer?.ok) {
-    await look(); // it brings the new value and its version
+    await look(); // Fetch the new value and its version.
     seen.delete(form);
-    form.reset(); // or it shows what was typed, whatever others write later
+    form.reset(); // Otherwise, the field would keep the typed text even if the value changes later.
     said.textContent = removes ? "Deleted." : "Saved.";
   } else if (answer?.status === 412) {
     seen.delete(form);

@@ -1,5 +1,7 @@
-// Writes values.json beside this file: what a JavaScript engine makes of JSON texts (E1), their
-// RFC 8785 form and hashes (section 10). Run with `node tests/compatibility/vectors/make.mjs` after a change.
+// Generate the test vectors in values.json. They record how a JavaScript engine parses and
+// serializes each JSON string, its canonical form (RFC 8785), and the hashes of values and entries.
+//
+// After changing this file, run `node tests/compatibility/vectors/make.mjs`.
 
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
@@ -41,7 +43,8 @@ const entries = [
   { key: "k", version: 2, value: null, expiresAt: 1 },
 ];
 
-// RFC 8785: JavaScript's own sort compares UTF-16 units, and its own number form is the standard's.
+// Return the canonical JSON for a value. RFC 8785 sorts keys by UTF-16 code units and formats
+// numbers as JavaScript does, so the built-in `sort()` and `JSON.stringify()` are sufficient.
 function canonical(value) {
   if (Array.isArray(value)) return `[${value.map(canonical).join(",")}]`;
   if (value === null || typeof value !== "object") return JSON.stringify(value);

@@ -34,7 +34,7 @@ def test_variables_are_importable_from_old_module_path() -> None:
 
 
 def test_removed_limit_attributes_return_former_values_with_deprecation_warning() -> None:
-    with pytest.deprecated_call(match="limits nothing"):
+    with pytest.deprecated_call(match="has no effect"):
         assert (services.LIMITS.frames_per_second, services.LIMITS.news) == (50_000, 8)
 
 

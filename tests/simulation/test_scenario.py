@@ -94,5 +94,7 @@ def test_settle_timeout_error_includes_seed_and_differing_keys() -> None:
             Settle(within=5),
         ),
     )
-    with pytest.raises(InvariantBroken, match=r"(?s)not within 5.*seed 1.*key: \{'n000': \d+, 'n"):
+    with pytest.raises(
+        InvariantBroken, match=r"(?s)not met within 5.*seed 1.*key: \{'n000': \d+, 'n"
+    ):
         alone.run()

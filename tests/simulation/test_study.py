@@ -81,7 +81,7 @@ def test_cluster_counts_as_settled_when_traffic_stops_falling(
 def test_study_stops_waiting_if_traffic_never_settles() -> None:
     study = settle(10**100 >> number for number in count())
     assert study.settled is None
-    assert "was not at rest yet" in "\n".join(lines(SMALL, study))
+    assert "traffic was still decreasing" in "\n".join(lines(SMALL, study))
 
 
 def settle(sent: Iterator[int]) -> Study:
@@ -148,7 +148,7 @@ def test_churn_crashes_do_not_count_as_false_suspicions() -> None:
     assert churned.crashes == 4
     assert (churned.suspected, churned.removed) == (0, 0)
     assert churned.everywhere != [None]
-    assert "crashed and came back meanwhile: 4" in "\n".join(lines(CHURNED, churned))
+    assert "restarted during the measurement: 4" in "\n".join(lines(CHURNED, churned))
 
 
 @pytest.mark.full
@@ -200,26 +200,22 @@ def test_a_network_that_loses_everything_forms_no_cluster() -> None:
     assert lonely.formed is None
     assert lonely.everywhere == [None]
     text = "\n".join(lines(plan, lonely))
-    assert "100% of the frames lost for good" in text
-    assert "every node lists all others: not in time" in text
-    assert "everywhere after never, 1 were not" in text
-    assert "at  50% of the nodes never in the median" in text
+    assert "100% of the frames lost and never resent" in text
+    assert "every node lists all others: timed out" in text
+    assert "reaches all nodes: never, 1 did not" in text
+    assert " 50% of the nodes: never (median)" in text
 
 
 def test_text_report_includes_measured_figures(small: Study) -> None:
     text = "\n".join(lines(SMALL, small))
-    assert text.startswith(
-        "8 nodes, 50 to 50 ms from one to another, 0% of the frames lost, seed 1"
-    )
-    assert "links of a node: 7 to 7" in text
-    assert "a write is everywhere after 55 ms in the median" in text
-    assert "at  50% of the nodes after 55 ms in the median" in text
-    assert "at 100% of the nodes after 55 ms in the median" in text
+    assert text.startswith("8 nodes, 50 to 50 ms of latency, 0% of the frames lost, seed 1")
+    assert "connections per node: 7 to 7" in text
+    assert "a write reaches all nodes: 55 ms (median)" in text
+    assert " 50% of the nodes: after 55 ms (median)" in text
+    assert "100% of the nodes: after 55 ms (median)" in text
     assert "hops from the writer to a node: 0 for 12.5%, 1 for 87.5%" in text
     assert "suspected 0 times, removed 0 times" in text
-    assert text.endswith(
-        "looked for writes every 5 ms, at lists every 50 ms: times are exact to that"
-    )
+    assert text.endswith("resolution: writes were checked every 5 ms, and member lists every 50 ms")
 
 
 def test_chart_is_svg_with_three_rising_curves(small: Study) -> None:
@@ -282,7 +278,7 @@ def test_simulategossip_prints_statistics_and_writes_svg_chart(tmp_path: Path) -
 @pytest.mark.parametrize(
     ("option", "value", "expected"),
     [
-        ("nodes", 2, "--nodes must be 3 to 20000, not 2."),
+        ("nodes", 2, "--nodes must be from 3 to 20000, not 2."),
         (
             *("loss", 1.0),
             (
@@ -295,8 +291,8 @@ def test_simulategossip_prints_statistics_and_writes_svg_chart(tmp_path: Path) -
         (
             *("kills", 99),
             (
-                "--kills 99 is too many, because two of the 5 nodes must remain. Use at most 3, or"
-                " raise --nodes."
+                "--kills 99 is too high, because at least two of the 5 nodes must keep running."
+                " Use at most 3, or increase --nodes."
             ),
         ),
         (
@@ -319,7 +315,7 @@ def test_simulategossip_prints_statistics_and_writes_svg_chart(tmp_path: Path) -
             *("cleanup_timeout", 29_999),
             (
                 "--cleanup-timeout='29999' must be at least as long as --suspicion-timeout"
-                " (30000). Raise the cleanup timeout."
+                " (30000). Increase the cleanup timeout."
             ),
         ),
         (

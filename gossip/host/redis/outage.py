@@ -32,4 +32,4 @@ class RedisOutage(Outage):
 
     def recover(self) -> None:
         """Record a response from Redis, and log it if that ends an outage."""
-        self.end(detail="Redis is available again.", redis=self._address)
+        self.end(detail="Redis is responding again.", redis=self._address)

@@ -45,7 +45,9 @@ def test_tags_can_be_given_as_python_dict() -> None:
     "text", ['{"role":"web","role":"db"}', '{"a":"1","\\u0061":"2"}', '{"a":{"b":"c"}}', '{"a":[]}']
 )
 def test_json_tags_reject_conflicting_or_nested_values(text):
-    with pytest.raises(ConfigurationError, match=r"^GOSSIP_TAGS=.* (must be unique|is text, not)"):
+    with pytest.raises(
+        ConfigurationError, match=r"^GOSSIP_TAGS=.* (must be unique|must be a string)"
+    ):
         load({"GOSSIP_TAGS": text}, CWD)
 
 

@@ -127,7 +127,7 @@ def test_overlapping_redis_outages_are_shown_once():
         f"{REDIS_USERS}for each in lease, view, layer: each.fail(error)\n"
         "for each in lease, view, layer: each.recover()"
     )
-    assert shown == [f"{REFUSED} [lease_failing]", "INFO    Redis responds again."]
+    assert shown == [f"{REFUSED} [lease_failing]", "INFO    Redis is responding again."]
 
 
 def test_lasting_redis_error_does_not_hide_different_one():
@@ -181,7 +181,7 @@ def test_warning_is_logged_if_stderr_has_only_write_and_flush():
 
 def test_dropped_lines_are_reported_in_terminal_format():
     [notice, _] = lines("logs.STDERR.dropped = 3; log.info('stopped')")
-    assert notice.startswith("WARNING Dropped 3 lines of the log")
+    assert notice.startswith("WARNING Dropped 3 log lines")
 
 
 @pytest.mark.parametrize(

@@ -86,7 +86,7 @@ def test_restore_replaces_corrupt_key_on_target_node_only_with_overwrite_option(
                 client.delete_prefix(prefix)
             done = script(*restore, prefix)
             assert (done.code, node.client.data("k/")) == (1, SOUND), done.errors
-            assert f"damaged at the node: 1 key ({BAD!r})" in done.errors
+            assert f"damaged on the node: 1 key ({BAD!r})" in done.errors
         assert script(*restore, BAD, "--overwrite", "--dry-run").output == f"{BAD}\n"
         assert script(*restore, BAD, "--overwrite").code == 0
         assert node.client.data(BAD) == {BAD: "saved"}

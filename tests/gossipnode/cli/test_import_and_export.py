@@ -63,7 +63,7 @@ def test_import_warns_about_rounded_integers_and_duplicate_fields(
     rounded, repeated, _result = ended.errors.splitlines()
     assert ended.code == ExitCode.DONE
     assert rounded.endswith(f"you put them in quotes. This affects 1 key ('{form}/big').")
-    assert repeated.endswith(f"only its last value. This affects 1 key ('{form}/twice').")
+    assert repeated.endswith(f"only the last value is kept. This affects 1 key ('{form}/twice').")
 
 
 def test_merge_with_far_future_version_raises_bad_request(node: NodeProcess) -> None:

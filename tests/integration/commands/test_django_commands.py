@@ -272,9 +272,9 @@ def test_superuser_can_log_in_to_admin_under_runserver_on_custom_port(clone):
 @pytest.mark.parametrize(
     ("line", "reason"),
     [
-        (f"{RUNSERVER} nowhere", "neither a port"),
+        (f"{RUNSERVER} nowhere", "not a valid port number"),
         (f"{RUNSERVER} 70000", "65535"),
-        (f"PORT=3002 {RUNSERVER} 3003", "PORT=3002 differs"),
+        (f"PORT=3002 {RUNSERVER} 3003", "PORT=3002 is set, but"),
     ],
 )
 def test_runserver_rejects_invalid_address_with_one_line_error(clone, line, reason):

@@ -56,7 +56,7 @@ def test_import_and_export_errors_are_one_line(other: NodeProcess, tmp_path: Pat
     missing = tmp_path / "missing"
     for arguments, reason in (
         (("import", str(missing)), f"{missing}: No such file or directory"),
-        (("import", "-"), "Nothing was imported from standard input. It is empty"),
+        (("import", "-"), "Nothing was imported from standard input. The input is empty"),
         (("export", str(missing / "file")), f"{missing / 'file'}: No such file or directory"),
     ):
         status, _, errors = gossip(other, *arguments)

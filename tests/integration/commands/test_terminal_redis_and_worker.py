@@ -40,7 +40,7 @@ def test_worker_reports_redis_outage_once(node, redis):
         node.client.set("published", 1)
         eventually(lambda: "redis" in str(node.client.health().get("reasons")))
         redis.start()
-        worker.wait_for("Redis responds again.")
+        worker.wait_for("Redis is responding again.")
         # A call that is under way when Redis dies fails with another cause than the later ones.
         causes = re.findall(rf"Can't use Redis at 127.0.0.1:{redis.port} \((.*?)\)", worker.text)
         assert len(causes) == len(set(causes)) > 0
@@ -48,7 +48,7 @@ def test_worker_reports_redis_outage_once(node, redis):
             assert "writes still work" in warning
             assert "Start Redis" in warning
         assert "Error 111" not in worker.text
-        assert worker.text.count("Redis responds again.") == 1
+        assert worker.text.count("Redis is responding again.") == 1
 
 
 def test_daphne_reports_missing_worker_only_once_redis_works(node, redis):
@@ -61,7 +61,7 @@ def test_daphne_reports_missing_worker_only_once_redis_works(node, redis):
         assert message == "The node can't use Redis (connection refused)"
         redis.start()
         daphne.wait_for(START_WORKER)
-        assert "Redis responds again." in daphne.text
+        assert "Redis is responding again." in daphne.text
         assert len(daphne.warnings) == 2
 
 

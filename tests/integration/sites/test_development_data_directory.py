@@ -206,7 +206,7 @@ def test_advice_in_error_messages_is_enough_to_complete_first_deployment(site):
     with socket.create_server(("127.0.0.1", site.port)), site.shell() as shell:
         [advice] = re.findall("`manage.py (.*?)`", shell("value('k')"))
         with site.serve(f"django {advice}") as worker:
-            worker.wait_for("outlasts deployments")
+            worker.wait_for("persists across deployments")
             eventually(lambda: shell(WRITE) == "laptop")
         _, error = site.fail_to_start()
         assert "`rungossip --no-web`" in error
@@ -214,7 +214,7 @@ def test_advice_in_error_messages_is_enough_to_complete_first_deployment(site):
         site.settings["PORT"] = str(free_port())
         with site.serve("django rungossip"):
             eventually(lambda: shell(WRITE) == "laptop")
-    assert "outlasts deployments" not in error
+    assert "persists across deployments" not in error
 
 
 def test_shell_starts_no_development_node_if_cluster_bootstrapping_is_disabled(site):

@@ -100,7 +100,7 @@ def test_daphne_fails_to_start_when_settings_file_sets_different_host(tmp_path):
     checkout = Checkout(tmp_path, launch=Launch.DAPHNE)
     file = tmp_path / SETTINGS
     file.write_text(f"import os; os.environ['HOST'] = '127.0.0.2'\n{file.read_text()}")
-    assert "HOST=127.0.0.2 differs" in checkout.fail_to_start()[1]
+    assert "HOST=127.0.0.2 is set, but" in checkout.fail_to_start()[1]
 
 
 def test_project_commands_print_no_extra_output_and_keep_tracebacks(tmp_path):

@@ -20,10 +20,10 @@ J = TypeVar("J", bound=Job)
 FIRST_PAUSE: Final = 1.0
 """Seconds to wait before restarting a failed job.
 
-The delay doubles with each failure, up to `LONGEST_PAUSE`. It returns to this value if the job ran
-for longer than `LONGEST_PAUSE` before it failed.
+The delay doubles with each failure, up to `MAX_PAUSE`. It returns to this value if the job ran
+for longer than `MAX_PAUSE` before it failed.
 """
-LONGEST_PAUSE: Final = 60.0
+MAX_PAUSE: Final = 60.0
 
 _jobs: Final[list[Job]] = []
 _log = get_logger()
@@ -153,10 +153,10 @@ async def keep_running(job: Job) -> None:
             _log.error("job_failed", job=name, exc_info=error)
         else:
             return
-        if monotonic() - began > LONGEST_PAUSE:
+        if monotonic() - began > MAX_PAUSE:
             pause = FIRST_PAUSE
         # Restart the job even if this fails, or if another job is blocking the shared thread.
         with suppress(Exception):
             await asyncio.wait_for(sync_to_async(_close_broken_connections)(), pause)
         await asyncio.sleep(pause)
-        pause = min(2 * pause, LONGEST_PAUSE)
+        pause = min(2 * pause, MAX_PAUSE)

@@ -116,11 +116,11 @@ def host_header(**_: Any) -> list[CheckMessage]:
 
 def project_settings(**_: Any) -> list[CheckMessage]:
     """Return W010 for settings of a standalone project that are known not to work as expected."""
-    edits = () if settings.GOSSIP.embedded or is_tested() else _futile_edits(settings.GOSSIP)
+    edits = () if settings.GOSSIP.embedded or is_tested() else _ineffective_edits(settings.GOSSIP)
     return [CheckWarning(text, hint=hint, id="gossip.W010") for text, hint in edits]
 
 
-def _futile_edits(node: NodeSettings) -> Iterator[tuple[str, str]]:
+def _ineffective_edits(node: NodeSettings) -> Iterator[tuple[str, str]]:
     if settings.CACHES.get(NODE_CACHE, cache := node_cache_of(node)) != cache:
         yield f'The node ignores your changes to CACHES["{NODE_CACHE}"].', _SET_REDIS
     layer = getattr(settings, "CHANNEL_LAYERS", {}).get("default", {})

@@ -193,7 +193,7 @@ class Lookup(registry.Fallback):
 
         If the database itself rules out development mode, the reason is saved in `_why_deployed`.
         """
-        stored, self._why_deployed = _judge_store() if _may_be_laptop() else (None, "")
+        stored, self._why_deployed = _check_development_store() if _may_be_laptop() else (None, "")
         return stored
 
 
@@ -278,7 +278,7 @@ def _can_use_thread_pools() -> bool:
     return can_have_threads() and threading.main_thread().is_alive()
 
 
-def _judge_store() -> "tuple[Contents | None, str]":
+def _check_development_store() -> "tuple[Contents | None, str]":
     """Check whether the node's database is safe to use in development mode.
 
     Returns `(contents, "")` if it is safe, and `(None, reason)` if it isn't.

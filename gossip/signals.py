@@ -106,7 +106,7 @@ Examples:
             cache.clear()
 """
 
-RETRY: Final = 1.0
+RETRY_DELAY: Final = 1.0
 """How many seconds to wait before restarting a watch or listener that has ended."""
 
 _DATA_KINDS: Final = {ChangeKind.DATA_SET, ChangeKind.DATA_DELETED}
@@ -146,7 +146,7 @@ async def send_changes(
         # Remember that, so that the current state is sent if there is no watch to resume.
         late = True
         begun()
-        await asyncio.sleep(RETRY)
+        await asyncio.sleep(RETRY_DELAY)
     begun()
 
 
@@ -169,7 +169,7 @@ async def send_messages(begun: Callable[[], None] = lambda: None) -> None:
                     await _send_received(await listener.batch())
         late = True
         begun()
-        await asyncio.sleep(RETRY)
+        await asyncio.sleep(RETRY_DELAY)
     begun()
 
 

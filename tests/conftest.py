@@ -40,7 +40,7 @@ NodeProcess.warm = True
 
 # Disable the warning about a blocked event loop. A busy machine can trigger it at any time, and
 # many tests compare the whole log of a node that runs in this process.
-timers.HELD_UP = inf
+timers.LATE_WARNING_AFTER = inf
 
 # Collect garbage less often. The suite creates many objects that are never freed.
 gc.set_threshold(50_000)

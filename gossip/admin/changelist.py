@@ -43,7 +43,7 @@ MAX_ROWS: Final = 1_000
 Deep pagination is slow, because the database reads every row that an offset skips. To see later
 rows, the user must search for a prefix or continue the list after a given key.
 """
-JUMPS: Final = 1_000
+MAX_CASE_QUERIES: Final = 1_000
 """The maximum number of queries that a search makes to find upper and lower case variants of a
 prefix. A prefix of n letters typically has 2^n such variants.
 """
@@ -54,7 +54,7 @@ For fewer rows, it uses the index on the key. The index is slower for many rows,
 read the database file in random order.
 """
 _LAST: Final = "\U0010ffff"
-_CASED: Final = 0x20000
+_CASED_LIMIT: Final = 0x20000
 """No character at or above this code point has upper and lower case forms."""
 _UNINDEXED: Final = Func(F("key"), template="(%(expressions)s || '')", output_field=AnyText())
 _HOUR: Final = 3_600_000
@@ -82,7 +82,7 @@ def case_variants(prefix: str) -> list[str]:
     folded, keys = prefix.casefold(), EntryRow.objects.order_by("key").values_list("key", flat=True)
     found: list[str] = []
     start: str | None = min(_letters(folded))
-    for _ in range(JUMPS):
+    for _ in range(MAX_CASE_QUERIES):
         if start is None or (key := keys.filter(key__gte=start).first()) is None:
             return found
         variant, start = _compare(key, folded)
@@ -129,7 +129,7 @@ def _by_first_letter() -> dict[str, list[tuple[str, str]]]:
     The pairs are grouped by the first letter of the folded form.
     """
     found = defaultdict(list)
-    for character in map(chr, range(_CASED)):
+    for character in map(chr, range(_CASED_LIMIT)):
         if (folded := character.casefold()) != character:
             found[folded[0]].append((character, folded))
     return dict(found)

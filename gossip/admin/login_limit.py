@@ -9,20 +9,20 @@ from ipaddress import IPv6Address, ip_address, ip_network
 from math import ceil
 from typing import Final, NamedTuple
 
-ATTEMPTS: Final = 10
+MAX_ATTEMPTS: Final = 10
 """The number of failed logins that one address may make within `WINDOW` seconds.
 
 This is an estimate: users who mistype need fewer attempts, and attackers need many more.
 """
-PROXY_ATTEMPTS: Final = 100
+MAX_PROXY_ATTEMPTS: Final = 100
 """The maximum total number of failed logins through one proxy within `WINDOW` seconds.
 
 This second limit is needed because a proxy may let a client forge its address, and so bypass the
-per-address limit, `ATTEMPTS`.
+per-address limit, `MAX_ATTEMPTS`.
 """
 WINDOW: Final = 300.0
 """The number of seconds for which a failed login counts."""
-ADDRESSES: Final = 10_000
+MAX_ADDRESSES: Final = 10_000
 """How many addresses are remembered. The one whose last counted attempt is oldest is dropped."""
 
 
@@ -56,8 +56,8 @@ class LoginLimit:
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
         self._lock = threading.Lock()
-        self._clients = _AttemptLog(ATTEMPTS)
-        self._proxies = _AttemptLog(PROXY_ATTEMPTS)
+        self._clients = _AttemptLog(MAX_ATTEMPTS)
+        self._proxies = _AttemptLog(MAX_PROXY_ATTEMPTS)
 
     def count(self, client: str, proxy: str) -> Attempt:
         """Count an attempt. Call this before checking the password.
@@ -105,7 +105,7 @@ class _AttemptLog:
     def add(self, network: str, now: float) -> None:
         self._times.setdefault(network, deque(maxlen=self._limit)).append(now)
         self._times.move_to_end(network)
-        if len(self._times) > ADDRESSES:
+        if len(self._times) > MAX_ADDRESSES:
             self._times.popitem(last=False)
 
     def remove(self, network: str, added: float) -> None:

@@ -81,7 +81,7 @@ class MemberAdmin(MemoryListAdmin):
     sort_keys: ClassVar = {
         "name": lambda view: display_name(view.record).lower(),
         "status": lambda view: _PROBLEMS_FIRST.index(view.status),
-        "seen": rows.last_sign,
+        "seen": rows.last_seen_at,
         "software": rows.version_order,
     }
 

@@ -101,7 +101,7 @@ def _reader_rights(request: HttpRequest, node: NodeSettings) -> Rights:
     if rights := _scoped_rights(token, node):
         return rights
     raise NotAuthenticated(
-        f"Reading needs a token of GOSSIP_API_TOKENS or GOSSIP_READ_TOKENS{_or_file(node)}, as"
+        f"Reading needs a token of GOSSIP_API_TOKENS or GOSSIP_READ_TOKENS{_file_hint(node)}, as"
         f" bearer token or as the password of any user{_authorization_hint(request)}"
     )
 
@@ -138,7 +138,7 @@ def _writer_rights(request: HttpRequest, node: NodeSettings) -> Rights:
     if rights := _scoped_rights(token, node):
         return rights
     raise NotAuthenticated(
-        f"Writing needs a bearer token of GOSSIP_API_TOKENS{_or_file(node)}"
+        f"Writing needs a bearer token of GOSSIP_API_TOKENS{_file_hint(node)}"
         f"{_authorization_hint(request)}"
     )
 
@@ -204,7 +204,7 @@ def _scoped_rights(token: bytes, node: NodeSettings) -> Rights | None:
     return file.find(token) if file else None
 
 
-def _or_file(node: NodeSettings) -> str:
+def _file_hint(node: NodeSettings) -> str:
     return " or GOSSIP_TOKENS_FILE" if node.tokens_file else ""
 
 

@@ -33,12 +33,12 @@ HEARTBEAT: Final = 15.0
 
 The heartbeat keeps clients and proxies from timing out, which they often do after 30 or 60 seconds.
 """
-KEPT: Final = 2 * 1_048_576
+MAX_CACHE_BYTES: Final = 2 * 1_048_576
 """The approximate size, in bytes, above which the cache of encoded events is emptied.
 
 The largest batch of writes fits in the cache.
 """
-BACKLOG: Final = 524_288
+MAX_BACKLOG_BYTES: Final = 524_288
 """How many bytes of changes may queue up while a stream sends the existing entries.
 
 Above this size, the stream pauses the entries and sends the queued changes. The limit is an eighth
@@ -70,7 +70,7 @@ class _EventCache:
     def encoded(self, change: Change) -> bytes:
         text = self._by_id.get(change.id)
         if text is None:
-            if self._size > KEPT:
+            if self._size > MAX_CACHE_BYTES:
                 self._by_id, self._size = {}, 0
             text = self._by_id[change.id] = event(change.kind, _change_payload(change), change.id)
             self._size += change.size
@@ -173,7 +173,7 @@ async def _listing(watch: Watch, rights: Rights) -> AsyncIterator[bytes]:
             # Let other tasks run. Sending to a fast client may never suspend this task.
             await asyncio.sleep(0)
             await watch.wait_for_turn()
-            if watch.unread > BACKLOG or watch.has_ended or now() > renew_at:
+            if watch.unread > MAX_BACKLOG_BYTES or watch.has_ended or now() > renew_at:
                 break
         else:
             complete = True

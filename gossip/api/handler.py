@@ -39,12 +39,12 @@ from gossip.utils.asgi import Receive, Scope
 MIDDLEWARE = (LocalCheck, Cors, HostCheck)
 """The middleware that `ApiHandler` runs, outermost first."""
 
-BODIES: Final = 32 * 1_048_576
+MAX_UPLOAD_BYTES: Final = 32 * 1_048_576
 """The limit on the total size of the request bodies that one `ApiHandler` holds, in bytes.
 
-The first `uploads.SMALL` bytes of each body don't count. Raising the limit wouldn't let more large
-batches succeed. They are parsed one at a time (see `gossip.api.throttling`), so additional
-batches would time out in the queue.
+The first `uploads.SMALL_BODY_BYTES` bytes of each body don't count. Raising the limit wouldn't let
+more large batches succeed. They are parsed one at a time (see `gossip.api.throttling`), so
+additional batches would time out in the queue.
 """
 ROUTE_CACHE_SIZE: Final = 64
 """The number of recent paths whose resolved routes are cached."""
@@ -71,7 +71,7 @@ class ApiHandler(ASGIHandler):
         self._inline = inline
         super().__init__()
         self._urlconf = urlconf
-        self.budget = UploadBudget(BODIES)
+        self.budget = UploadBudget(MAX_UPLOAD_BYTES)
         self._resolve = lru_cache(ROUTE_CACHE_SIZE)(
             partial(resolve, urlconf=urlconf or settings.ROOT_URLCONF)
         )
@@ -131,7 +131,7 @@ class ApiHandler(ASGIHandler):
         if (guard := guard_of(match.func)) is None:
             return failure(403, "This route does not say which rights it needs")
         # Keep the body only for POST and PUT, which need more than read access. Otherwise, a
-        # read-only client could fill the memory that request bodies share (`BODIES`).
+        # read-only client could fill the memory that request bodies share (`MAX_UPLOAD_BYTES`).
         has_body = request.method in {"POST", "PUT"}
         # Check access before receiving the body. The view checks again, because the token may be
         # revoked while the body arrives.
@@ -143,7 +143,7 @@ class ApiHandler(ASGIHandler):
         if match is self._key_route:
             arguments = {"key": request.path_info.removeprefix(_KEYS)}
         view: Awaitable[HttpResponseBase] = match.func(request, **arguments)
-        if not (has_body and upload.size > throttling.SMALL):
+        if not (has_body and upload.size > throttling.SMALL_BODY_BYTES):
             return await view
         # A large request may wait in a queue, where later requests overtake it. Cancel it if its
         # client gives up, as Django's handler does, or it could undo that client's next write.

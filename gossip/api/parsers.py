@@ -28,13 +28,13 @@ from gossip.core.spelling import suggestion
 from gossip.services import LIMITS, Absent, All, AtVersion, OneOf, Present, Simple
 from gossip.utils.charsets import Undecodable, utf8
 
-ENVELOPE = 4_096
+ENVELOPE_BYTES = 4_096
 """How many bytes the body of a single write may have beyond the maximum size of a value.
 
 This leaves room for the other JSON fields. The largest is the key, whose 512 bytes become 3,072 if
 every byte is escaped.
 """
-MAX_BODY = LIMITS.value + ENVELOPE
+MAX_BODY = LIMITS.value + ENVELOPE_BYTES
 NOT_JSON = "The body must have Content-Type: application/json"
 CONDITION_HEADERS = ("If-Match", "If-None-Match", "If-Unmodified-Since")
 FORM_MEDIA_TYPE: Final = "application/x-www-form-urlencoded"

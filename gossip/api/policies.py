@@ -86,7 +86,7 @@ def refusal(
         # Patch each authenticator instead of wrapping it in another class, because a permission may
         # check which class authenticated the request.
         for each in view.request.authenticators or ():
-            vars(each)["authenticate"] = partial(_despite_token, each.authenticate, request)
+            vars(each)["authenticate"] = partial(_call_with_token, each.authenticate, request)
     try:
         view.initial(view.request, **arguments)
     except (APIException, Http404, PermissionDenied) as error:
@@ -99,7 +99,7 @@ def refusal(
     return None
 
 
-def _despite_token(
+def _call_with_token(
     authenticate: Callable[[Request], Any], original: HttpRequest, request: Request
 ) -> Any:
     """Call one of the project's authenticators for a request that has a valid API token.

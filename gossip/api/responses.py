@@ -22,7 +22,7 @@ from gossip.utils.http_errors import error_json
 CONTENT_TYPE = "application/json"
 STALE = "Gossip-Stale"
 """The header that warns that a response may be incomplete. See `gossip.services.cluster.mark`."""
-CHUNK = 65_536
+CHUNK_BYTES = 65_536
 """A streamed listing lets other tasks run between batches, once it has sent this many bytes."""
 PIECE = 16_384
 """The most bytes that a stream passes to the server at once.
@@ -192,7 +192,7 @@ async def _chunks(steps: AsyncIterator[Iterable[bytes]]) -> AsyncIterator[bytes]
             else:
                 yield piece
                 sent += PIECE
-        if sent >= CHUNK:
+        if sent >= CHUNK_BYTES:
             sent = 0
             # Let other tasks run. Sending to a fast client may never suspend this task.
             await asyncio.sleep(0)

@@ -26,7 +26,7 @@ from gossip.core.members.member import Status
 from gossip.core.stats import COUNTERS, MemberView, Overview, camel_case
 from gossip.services import SAMPLE, ChangeKind, Health, PeerCounts, Record, WatchCounts
 
-DIGITS: Final = 18
+MAX_DIGITS: Final = 18
 HISTORY_DEFAULT_LIMIT: Final = 100
 """The number of records that `GET /gossip/history` returns if the request has no `limit`."""
 HISTORY_MAX_LIMIT: Final = 1_440
@@ -84,10 +84,10 @@ class PositiveParameter(serializers.IntegerField):
     """A positive integer in plain digits. DRF's own field also takes `1.0`, `+1` and `1_0`."""
 
     def __init__(self, **kwargs: Any) -> None:
-        super().__init__(min_value=1, max_value=10**DIGITS - 1, required=False, **kwargs)
+        super().__init__(min_value=1, max_value=10**MAX_DIGITS - 1, required=False, **kwargs)
 
     def to_internal_value(self, data: Any) -> int:
-        if not re.fullmatch(f"[0-9]{{1,{DIGITS}}}", data) or int(data) == 0:
+        if not re.fullmatch(f"[0-9]{{1,{MAX_DIGITS}}}", data) or int(data) == 0:
             raise serializers.ValidationError("must be a positive integer")
         return int(data)
 

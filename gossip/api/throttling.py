@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary
 
 from gossip.services import SendRefused, WriteRefused
 
-SMALL: Final = 16_384
+SMALL_BODY_BYTES: Final = 16_384
 """Bodies of up to this many bytes aren't throttled, as they take only milliseconds to process."""
 THROTTLE_TIMEOUT: Final = 3.0
 """How long a large request waits for its turn before it is rejected, in seconds.
@@ -39,7 +39,7 @@ async def pace_write(size: int) -> None:
     smaller than a batch can be, so it needs neither the pause nor the timeout of `throttle`.
     Raises `WriteRefused` immediately if the queue is full.
     """
-    if size <= SMALL:
+    if size <= SMALL_BODY_BYTES:
         return
     waiting = _writes.setdefault(asyncio.get_running_loop(), _WaitingWrites())
     if waiting.size + size > QUEUED_WRITES:
@@ -58,9 +58,9 @@ async def throttle(size: int, refusal: type[SendRefused | WriteRefused]) -> None
 
     The caller's turn lasts until it next yields to the event loop. The next caller then waits for
     as long as that turn took, so that these turns use at most half of the loop's time. Bodies of up
-    to `SMALL` bytes don't wait.
+    to `SMALL_BODY_BYTES` bytes don't wait.
     """
-    if size <= SMALL:
+    if size <= SMALL_BODY_BYTES:
         return
     loop = asyncio.get_running_loop()
     lock = _locks.setdefault(loop, asyncio.Lock())

@@ -15,13 +15,13 @@ from gossip.api.exceptions import RETRY_AFTER
 from gossip.api.responses import failure
 from gossip.utils.asgi import Message, Receive, Scope, Send
 
-SMALL: Final = 16_384
+SMALL_BODY_BYTES: Final = 16_384
 """The number of bytes of each request body that are exempt from the shared `UploadBudget`.
 
 Stalled large uploads therefore can't block ordinary writes. The connection limit bounds the memory
 that small bodies use.
 """
-LINGER: Final = 2.0
+LINGER_TIME: Final = 2.0
 """The time limit, in seconds, for reading and discarding the rest of a rejected request's body.
 
 Closing a socket with unread data resets the connection, so a client that is still sending would
@@ -46,8 +46,8 @@ class UploadBudget:
 class Upload:
     """A context manager that receives one request's body.
 
-    Stored bytes beyond the first `SMALL` count against the shared `UploadBudget`, until the block
-    exits or the body is rejected.
+    Stored bytes beyond the first `SMALL_BODY_BYTES` count against the shared `UploadBudget`, until
+    the block exits or the body is rejected.
     """
 
     def __init__(
@@ -139,7 +139,7 @@ class Upload:
 
         Otherwise, the rest of the body would be parsed as the next request. The whole response is
         sent immediately. Before it is marked as complete, the remaining body is read and discarded,
-        within the limits `LINGER` and `LINGER_BYTES`.
+        within the limits `LINGER_TIME` and `LINGER_BYTES`.
         """
         if not self._unread:
             return send
@@ -151,7 +151,7 @@ class Upload:
                 return
             await send({**message, "more_body": True})
             with suppress(TimeoutError):
-                async with asyncio.timeout(LINGER):
+                async with asyncio.timeout(LINGER_TIME):
                     await self._drop_rest()
             await send({"type": "http.response.body"})
 
@@ -177,7 +177,7 @@ class Upload:
         return self.too_large()
 
     def _reserve(self) -> HttpResponse | None:
-        more = max(0, self.size - SMALL) - self._reserved
+        more = max(0, self.size - SMALL_BODY_BYTES) - self._reserved
         if more > self._budget.left:
             why = "Too many large requests are under way: nothing was written or sent"
             return failure(503, why, headers=RETRY_AFTER, reason="overloaded")

@@ -26,7 +26,7 @@ from gossip.services.dispatch import run_in_node_loop, running_node
 from gossip.services.writes import read_and_delete
 
 EXPIRED: Final = -1
-ATTEMPTS: Final = 150
+MAX_ATTEMPTS: Final = 150
 """The maximum number of compare-and-swap attempts.
 
 The pauses between all these attempts add up to about four seconds, which is well within the
@@ -34,7 +34,7 @@ The pauses between all these attempts add up to about four seconds, which is wel
 """
 _FIRST_PAUSE: Final = 0.002
 """The maximum pause before the first retry, in seconds. One commit takes about this long."""
-_LONGEST_PAUSE: Final = 0.05
+_MAX_PAUSE: Final = 0.05
 
 T = TypeVar("T")
 
@@ -151,20 +151,20 @@ def _unchanged(entry: Entry) -> OneOf:
 async def _update(key: str, attempt: Callable[[Entry | None], Awaitable[T]]) -> T:
     """Call `attempt` with the current entry, and retry if its write's condition isn't met.
 
-    Raises `WriteRefused` after `ATTEMPTS` conflicts.
+    Raises `WriteRefused` after `MAX_ATTEMPTS` conflicts.
     """
     async with _locks.setdefault((asyncio.get_running_loop(), key), asyncio.Lock()):
-        for number in range(ATTEMPTS):
+        for number in range(MAX_ATTEMPTS):
             try:
                 return await attempt(await services.aget(key))
             except WriteRefused as refusal:
                 if refusal.reason != "condition":
                     raise
-            longest = min(_FIRST_PAUSE * 2**number, _LONGEST_PAUSE)
+            longest = min(_FIRST_PAUSE * 2**number, _MAX_PAUSE)
             await asyncio.sleep(random.uniform(0, longest))  # noqa: S311  # jitter, no secret
     raise WriteRefused(
         "condition",
-        f"The update of {key!r} failed {ATTEMPTS} times, because other writes changed the key"
+        f"The update of {key!r} failed {MAX_ATTEMPTS} times, because other writes changed the key"
         " first. Nothing was changed. Try again, or spread the writes over several keys.",
     )
 

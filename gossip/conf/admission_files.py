@@ -30,7 +30,7 @@ T = TypeVar("T")
 
 Members: TypeAlias = frozenset[tuple[str, str]]
 
-KEYS: Final = 16
+MAX_KEYS: Final = 16
 """The maximum number of cluster keys.
 
 The limit is low because every handshake includes a short identifier of each key. Rotating a key
@@ -45,7 +45,7 @@ _KEY_LINE: Final = re.compile(r"(\S+)(\s+#.*)?")
 _MEMBER_LINE: Final = re.compile(r"(.{1,256}?)\s{1,256}(?:0x)?([0-9a-fA-F]{64})(\s+#.*)?")
 # Matches a public key inside a node ID. This happens if a member is appended to a file that has no
 # final newline, so that two members end up on one line.
-_KEY_WITHIN: Final = re.compile(r"\s(?:0x)?[0-9a-fA-F]{64}")
+_EMBEDDED_KEY: Final = re.compile(r"\s(?:0x)?[0-9a-fA-F]{64}")
 _KEY: Final = re.compile(rf"{PREFIX}[\w-]{{48}}(?!\S)")
 # Matches a member inside a comment. Only generated node IDs (`0x…`) are recognized, because with
 # any other ID we can't tell where the comment's own text ends.
@@ -183,11 +183,11 @@ def _keys(text: str) -> _Content[tuple[ClusterKey, ...]]:
                 " for a new cluster with `gossipnode key`.",
             )
         keys[key] = None
-        if len(keys) > KEYS:
+        if len(keys) > MAX_KEYS:
             raise UnusableFile(
-                f"line {number} is one key too many: there may be {KEYS}",
-                f"Line {number} exceeds the limit of {KEYS} cluster keys. Remove the keys that are"
-                " no longer in use.",
+                f"line {number} is one key too many: there may be {MAX_KEYS}",
+                f"Line {number} exceeds the limit of {MAX_KEYS} cluster keys. Remove the keys that"
+                " are no longer in use.",
             )
     warning = _joined_to_comment(text, _KEY, "key")
     if warning and not keys:
@@ -253,7 +253,7 @@ def _joined_to_comment(text: str, item: re.Pattern[str], noun: str) -> str:
 def _is_id(text: str) -> bool:
     # Reject invisible characters. They can be copied from a web page or an editor unnoticed, and
     # would result in a different ID.
-    is_plain = text.isprintable() and not _KEY_WITHIN.search(text)
+    is_plain = text.isprintable() and not _EMBEDDED_KEY.search(text)
     return is_plain and len(text.encode()) <= Limits().node_id
 
 

@@ -10,17 +10,17 @@ from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import Final
 from zlib import crc32
 
-from gossip.core.members.admission_rules import SECRET, ClusterKey
+from gossip.core.members.admission_rules import SECRET_BYTES, ClusterKey
 
 PREFIX: Final = "gossipkey_"
 
 _KEY = re.compile(rf"{PREFIX}([A-Za-z0-9_-]{{48}})")
-_MOST_OF_A_KEY = re.compile(rf"{PREFIX}[A-Za-z0-9_-]{{40}}")
+_PARTIAL_KEY = re.compile(rf"{PREFIX}[A-Za-z0-9_-]{{40}}")
 
 
 def new_key() -> ClusterKey:
     """Generate a random cluster key."""
-    return ClusterKey(secrets.token_bytes(SECRET))
+    return ClusterKey(secrets.token_bytes(SECRET_BYTES))
 
 
 def write_key(key: ClusterKey) -> str:
@@ -34,13 +34,13 @@ def read_key(text: str) -> ClusterKey | None:
     if found is None:
         return None
     data = urlsafe_b64decode(found[1])
-    secret, checksum = data[:SECRET], data[SECRET:]
+    secret, checksum = data[:SECRET_BYTES], data[SECRET_BYTES:]
     return ClusterKey(secret) if checksum == _checksum(secret) else None
 
 
 def reveals_key(text: str) -> bool:
     """Return whether the text contains a key, or most of one, and so must not be shown."""
-    return _MOST_OF_A_KEY.search(text) is not None
+    return _PARTIAL_KEY.search(text) is not None
 
 
 def _checksum(secret: bytes) -> bytes:

@@ -15,7 +15,7 @@ POLL_INTERVAL: Final = 2.0
 """Seconds between polls of the tokens file and the TLS files. A change is applied once two
 consecutive polls see it.
 """
-LONGEST: Final = 16 * 1024 * 1024
+MAX_TEXT_SIZE: Final = 16 * 1024 * 1024
 """The maximum size of a watched text file, in bytes.
 
 This leaves room for the maximum number of members in a members file, each with a long node ID and a
@@ -123,18 +123,18 @@ def _text(path: Path) -> str:
                 " directory or a pipe.",
             )
         with path.open("rb") as file:
-            data = file.read(LONGEST + 1)
+            data = file.read(MAX_TEXT_SIZE + 1)
     except OSError as error:
         raise UnusableFile(
             f"it cannot be read ({error.strerror})",
             f"The file can't be read ({error.strerror}). Check the path, and that the user who"
             " runs the node has permission to read the file.",
         ) from None
-    if len(data) > LONGEST:
+    if len(data) > MAX_TEXT_SIZE:
         raise UnusableFile(
-            f"it has more than {LONGEST:,} bytes",
-            f"The file is larger than the limit of {LONGEST:,} bytes. Check that the path points"
-            " to the right file.",
+            f"it has more than {MAX_TEXT_SIZE:,} bytes",
+            f"The file is larger than the limit of {MAX_TEXT_SIZE:,} bytes. Check that the path"
+            " points to the right file.",
         )
     try:
         return utf8(data).decode()

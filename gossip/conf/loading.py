@@ -96,7 +96,7 @@ def _overridden(given: Mapping[str, str], environ: Mapping[str, str], port: int)
         # `PORT`, for its own purposes.
         if name.startswith(OUR_PREFIXES) and name in given and text_of(environ, name):
             with suppress(ConfigurationError):
-                if _meaning(variable, environ, port) == _meaning(variable, given, port):
+                if _parsed_value(variable, environ, port) == _parsed_value(variable, given, port):
                     continue
             yield (
                 f"The environment variable {name} is ignored, because the GOSSIP dictionary also"
@@ -104,7 +104,7 @@ def _overridden(given: Mapping[str, str], environ: Mapping[str, str], port: int)
             )
 
 
-def _meaning(variable: Variable[Any], texts: Mapping[str, str], port: int) -> object:
+def _parsed_value(variable: Variable[Any], texts: Mapping[str, str], port: int) -> object:
     """Return the variable's parsed value, or `AUTO` if it is left at its default of `auto`.
 
     This keeps `auto` from comparing equal to an explicitly configured number.

@@ -23,7 +23,7 @@ def memory_limit(root: Path = Path("/")) -> int | None:
 
     `root` is the directory that holds `proc` and `sys`.
     """
-    return min((*_physical(), *_of_groups(root)), default=None)
+    return min((*_physical(), *_cgroup_limits(root)), default=None)
 
 
 def _physical() -> Iterator[int]:
@@ -35,21 +35,21 @@ def _physical() -> Iterator[int]:
         yield pages * os.sysconf("SC_PAGE_SIZE")
 
 
-def _of_groups(root: Path) -> Iterator[int]:
+def _cgroup_limits(root: Path) -> Iterator[int]:
     mounts = root / "sys/fs/cgroup"
     for line in _read(root / "proc/self/cgroup").splitlines():
         _, controllers, group = line.split(":", 2)
         if not controllers:
-            for directory in _upwards(mounts, group):
+            for directory in _with_ancestors(mounts, group):
                 yield from _numbers(directory / "memory.max", _WHOLE_FILE)
         elif "memory" in controllers.split(","):
-            for directory in _upwards(mounts / "memory", group):
+            for directory in _with_ancestors(mounts / "memory", group):
                 yield from _numbers(directory / "memory.limit_in_bytes", _WHOLE_FILE)
                 # cgroup v1 also reports limits inherited from parents that a container can't see.
                 yield from _numbers(directory / "memory.stat", _INHERITED)
 
 
-def _upwards(mount: Path, group: str) -> list[Path]:
+def _with_ancestors(mount: Path, group: str) -> list[Path]:
     """Return the directories of a cgroup and of its ancestors, whose limits also apply to it.
 
     Some directories may not exist. In a container, `group` may be the path on the host, while the

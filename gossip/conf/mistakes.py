@@ -8,14 +8,14 @@ from gossip.conf.fields import text_of
 from gossip.conf.parsers import EVERY_ADDRESS
 from gossip.conf.settings import DEFAULT_PORT, NodeSettings
 from gossip.conf.variables import CLIENT_VARIABLES, FIELDS, NAMES, OUR_PREFIXES, advice_for_unknown
-from gossip.core.config import SHORTEST_IDLE_TIMEOUT
+from gossip.core.config import MIN_IDLE_TIMEOUT
 from gossip.core.wire.addresses import names_loopback, place
 from gossip.utils.loopback import is_loopback
 
 _SHORT_TOKEN: Final = 16
 _PLACEHOLDERS: Final = frozenset({"change-me-to-something-long", "replace-this-by-a-long-token"})
 """Example tokens from the documentation of earlier releases, which anyone could guess."""
-_SHORTEST_TIMEOUT: Final = SHORTEST_IDLE_TIMEOUT * 1000
+_MIN_TIMEOUT_MS: Final = MIN_IDLE_TIMEOUT * 1000
 """The shortest suspicion timeout that causes no warning, in milliseconds."""
 _PLAUSIBLE_TIMES: Final = {
     **dict.fromkeys(("interval", "heartbeat_interval", "probe_interval", "drain_time"), 100),
@@ -60,7 +60,7 @@ def fixed_limits(node: NodeSettings) -> Iterator[str]:
     Each note compares the configured number with the default, `auto`. A timeout that is too short
     gets no note, because `likely_mistakes` already warns about it.
     """
-    if node.suspicion_timeout_given and node.suspicion_timeout >= _SHORTEST_TIMEOUT:
+    if node.suspicion_timeout_given and node.suspicion_timeout >= _MIN_TIMEOUT_MS:
         yield (
             f"GOSSIP_SUSPICION_TIMEOUT is {node.suspicion_timeout}, so detecting an unresponsive"
             f" member takes at least {node.suspicion_timeout / 1000:g} seconds. Unset it to detect"
@@ -204,9 +204,9 @@ def _time_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[s
                 f"{FIELDS[field].name}={time} is in milliseconds, so it means {time / 1000:g}"
                 f" seconds. If you meant {time} seconds, set it to {time * 1000}."
             )
-    if (timeout := node.suspicion_timeout) < _SHORTEST_TIMEOUT:
+    if (timeout := node.suspicion_timeout) < _MIN_TIMEOUT_MS:
         yield (
             f"GOSSIP_SUSPICION_TIMEOUT={timeout} is in milliseconds, and the node always waits at"
-            f" least {SHORTEST_IDLE_TIMEOUT:g} seconds before it closes a silent connection."
+            f" least {MIN_IDLE_TIMEOUT:g} seconds before it closes a silent connection."
             f" If you meant {timeout} seconds, set it to {timeout * 1000}."
         )

@@ -19,7 +19,7 @@ from gossip.conf.redis_url import PERCENT_ENCODE, UrlFault, parse_redis_url
 from gossip.core.errors import EntryFault
 from gossip.core.events import Copies
 from gossip.core.limits import Limits
-from gossip.core.members.tags import MOST_BYTES, checked_name, checked_value
+from gossip.core.members.tags import MAX_JSON_BYTES, checked_name, checked_value
 from gossip.core.wire.addresses import api_url, gossip_url, node_js_takes, place
 from gossip.core.wire.fields import MALFORMED, to_json
 
@@ -465,9 +465,9 @@ def _parse_tags(text: str) -> dict[str, str]:
         raise InvalidValue(text) from None
     if len(tags) < len(pairs):
         raise InvalidValue(text, "Each tag name must be unique.")
-    if len(to_json(tags)) > MOST_BYTES:
+    if len(to_json(tags)) > MAX_JSON_BYTES:
         raise InvalidValue(
-            text, f"The tags must total at most {MOST_BYTES:,} bytes when encoded as JSON."
+            text, f"The tags must total at most {MAX_JSON_BYTES:,} bytes when encoded as JSON."
         )
     return tags
 

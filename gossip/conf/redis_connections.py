@@ -15,7 +15,7 @@ from redis.asyncio.sentinel import SentinelManagedConnection, SentinelManagedSSL
 
 from gossip.conf.redis_url import RedisUrl
 
-SILENCE: Final = 5.0
+PING_AFTER: Final = 5.0
 """Seconds of silence before a subscription pings Redis. After twice as long, it reconnects."""
 POLL_TIMEOUT: Final = 1.0
 """Seconds that a subscription waits for a message before it polls again.
@@ -48,11 +48,11 @@ class _Pinging(_LongPolling, Connection):
         response = await super().read_response(*arguments, **options)
         # Only subscriptions pass a `timeout`, so ordinary commands never trigger a ping.
         if response is None and options.get("timeout"):
-            if before + POLL_TIMEOUT >= 2 * SILENCE:
+            if before + POLL_TIMEOUT >= 2 * PING_AFTER:
                 # redis-py then reconnects, and subscribes again.
                 raise exceptions.ConnectionError("Redis did not answer a ping")
             self._silent_for = before + POLL_TIMEOUT
-            if before < SILENCE <= self._silent_for:
+            if before < PING_AFTER <= self._silent_for:
                 await self.send_command("PING")
         return response
 

@@ -36,7 +36,7 @@ DEFAULT_PORT: Final = 3001
 _LOOPBACK_HOSTS: Final = ("localhost", "127.0.0.1", "[::1]")
 _ADMIT_ALL: Final = Rules()
 _QUOTA: Final = 2**31
-_SHORTEST_TIME: Final = 10
+_MIN_TIME_MS: Final = 10
 _HOUR: Final = 3_600_000
 _DAY: Final = 24 * _HOUR
 
@@ -94,7 +94,7 @@ class NodeSettings:
     )
     interval: int = variable(
         "GOSSIP_INTERVAL",
-        parsers.integer(_SHORTEST_TIME, _HOUR),
+        parsers.integer(_MIN_TIME_MS, _HOUR),
         "The time between gossip rounds. In each round, the node compares its data with some of"
         " its peers and repairs any differences.",
         default="5000",
@@ -120,7 +120,7 @@ class NodeSettings:
     )
     heartbeat_interval: int = variable(
         "GOSSIP_HEARTBEAT_INTERVAL",
-        parsers.integer(_SHORTEST_TIME, _HOUR),
+        parsers.integer(_MIN_TIME_MS, _HOUR),
         "The time between heartbeats, the messages that the node sends to each peer to show that"
         " it is running.",
         default="10000",
@@ -129,7 +129,7 @@ class NodeSettings:
     )
     suspicion_timeout: int = variable(
         "GOSSIP_SUSPICION_TIMEOUT",
-        parsers.auto(30_000, parsers.integer(_SHORTEST_TIME, _DAY)),
+        parsers.auto(30_000, parsers.integer(_MIN_TIME_MS, _DAY)),
         "How long a member can be silent before it is marked as `suspected`. With `auto`, it is"
         " suspected as soon as its pings time out, and a silent connection is closed after 30"
         " seconds.",
@@ -139,7 +139,7 @@ class NodeSettings:
     )
     cleanup_timeout: int = variable(
         "GOSSIP_CLEANUP_TIMEOUT",
-        parsers.integer(_SHORTEST_TIME, 7 * _DAY),
+        parsers.integer(_MIN_TIME_MS, 7 * _DAY),
         "How long a member stays `suspected` before it becomes `lost`. This is also how long a"
         " member stays in the member list after a clean shutdown.",
         default="60000",
@@ -148,7 +148,7 @@ class NodeSettings:
     )
     probe_interval: int = variable(
         "GOSSIP_PROBE_INTERVAL",
-        parsers.integer(_SHORTEST_TIME, _HOUR),
+        parsers.integer(_MIN_TIME_MS, _HOUR),
         "The time between the pings that check whether silent members are still running. Keep it"
         " above four times the network's round-trip time.",
         default="1000",

@@ -29,7 +29,7 @@ from gossip.utils.log import get_logger
 Right: TypeAlias = Literal["read", "write", "send", "listen", "tags"]
 
 RIGHTS: Final = get_args(Right)
-LONGEST_NAME: Final = 256
+MAX_NAME_LENGTH: Final = 256
 
 _SHA256: Final = re.compile(r"[0-9a-fA-F]{64}")
 
@@ -245,10 +245,10 @@ def _token(name: str, table: object) -> tuple[str, Rights]:
             "Each token must be in its own TOML table, such as [shop]. Run `gossipnode token"
             " shop` to create a token and print its table.",
         )
-    if not (name.isprintable() and 0 < len(name) <= LONGEST_NAME):
+    if not (name.isprintable() and 0 < len(name) <= MAX_NAME_LENGTH):
         raise _Fault(
-            f"a name has 1 to {LONGEST_NAME} printable characters",
-            f"A token's name must have 1 to {LONGEST_NAME} printable characters.",
+            f"a name has 1 to {MAX_NAME_LENGTH} printable characters",
+            f"A token's name must have 1 to {MAX_NAME_LENGTH} printable characters.",
         )
     if unknown := table.keys() - {"sha256", *RIGHTS}:
         raise _Fault(

@@ -17,7 +17,7 @@ from gossip.api.views.base import NodeView
 from gossip.consul import blocking
 
 DATACENTER: Final = "dc1"
-DEFAULT_WAIT, LONGEST_WAIT = 300.0, 600.0
+DEFAULT_WAIT, MAX_WAIT = 300.0, 600.0
 """The default and maximum `wait` of a blocking query, in seconds. Both are the same as in Consul.
 """
 
@@ -178,12 +178,12 @@ def _is_ignored(name: str, values: list[str]) -> bool:
 def _wait(text: str) -> float:
     """Parse a `wait` duration in Go's notation, such as `1m30s`, and return it in seconds.
 
-    An empty or zero duration means `DEFAULT_WAIT`, and the result is at most `LONGEST_WAIT`.
+    An empty or zero duration means `DEFAULT_WAIT`, and the result is at most `MAX_WAIT`.
     """
     if not re.fullmatch(f"0|(?:{_SPAN}){{0,7}}", text):
         raise ParseError("`wait` must be a duration such as 500ms, 10s or 1m30s")
     seconds = sum(float(count) * _SECONDS[unit] for count, unit in re.findall(_SPAN, text))
-    return min(seconds or DEFAULT_WAIT, LONGEST_WAIT)
+    return min(seconds or DEFAULT_WAIT, MAX_WAIT)
 
 
 def _response(result: blocking.Result) -> HttpResponseBase:
@@ -195,7 +195,7 @@ def _response(result: blocking.Result) -> HttpResponseBase:
 
     async def steps() -> AsyncIterator[list[bytes]]:
         # This closure keeps `result` alive while the response is being sent, so that its size still
-        # counts towards the memory limit for responses (`blocking.HELD`).
+        # counts towards the memory limit for responses (`blocking.MAX_HELD_BYTES`).
         for part in result.parts:
             yield [part]
 

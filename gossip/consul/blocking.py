@@ -40,14 +40,14 @@ from gossip.api.scopes import rights_of
 from gossip.services import Change, Unavailable, Watch, WatchEnded
 from gossip.services.cluster import Mark, mark
 
-PAUSE: Final = 0.05
+BATCH_DELAY: Final = 0.05
 """The delay before a blocking query reads or rereads its data, in seconds.
 
 The delay lets identical queries and bursts of changes share one read. It also stops a client from
 busy-looping between nodes that have different data. A query for a single key also makes one read
 before the first delay.
 """
-HELD: Final = 64 * 1_048_576
+MAX_HELD_BYTES: Final = 64 * 1_048_576
 """The total bytes of Consul responses in memory above which further large responses fail.
 
 Bodies can't be streamed as they are read, because the index header is a hash of the whole body.
@@ -56,10 +56,11 @@ OVERHEAD: Final = 32_768
 """The estimated memory, in bytes, that a query needs in addition to its HTTP response body.
 
 This covers the request and the state of the key listing. Each response counts as its body size plus
-this number towards the memory limit for responses (`HELD`).
+this number towards the memory limit for responses (`MAX_HELD_BYTES`).
 """
-SMALL: Final = 16_384
-"""The size, in bytes, up to which a response body is allowed even at the memory limit (`HELD`).
+SMALL_BODY_BYTES: Final = 16_384
+"""The size, in bytes, up to which a response body is allowed even at the memory limit
+(`MAX_HELD_BYTES`).
 
 Clients that stall while reading large responses therefore can't block small queries.
 """
@@ -89,7 +90,8 @@ def any_change(_change: Change) -> bool:
 class Result:
     """A response body, from which the `X-Consul-Index` header is computed.
 
-    The body counts towards the memory limit for responses (`HELD`) until this object is freed.
+    The body counts towards the memory limit for responses (`MAX_HELD_BYTES`) until this object is
+    freed.
     """
 
     held: ClassVar[int] = 0
@@ -109,15 +111,17 @@ class Result:
     def add(self, part: bytes) -> None:
         """Append to the body.
 
-        Raises `Unavailable` if the body is larger than `SMALL` and all responses together exceed
-        their memory limit, `HELD`.
+        Raises `Unavailable` if the body is larger than `SMALL_BODY_BYTES` and all responses
+        together exceed their memory limit, `MAX_HELD_BYTES`.
         """
         self.parts.append(part)
         self._hash.update(part)
         self.size += len(part)
         Result.held += len(part)
-        if self.size > SMALL and Result.held > HELD:
-            raise Unavailable(f"responses take {HELD >> 20} MiB at most: ask for a longer prefix")
+        if self.size > SMALL_BODY_BYTES and Result.held > MAX_HELD_BYTES:
+            raise Unavailable(
+                f"responses take {MAX_HELD_BYTES >> 20} MiB at most: ask for a longer prefix"
+            )
 
     @property
     def hash(self) -> int:
@@ -184,7 +188,7 @@ class BlockingQuery:
         async with shared.lock:
             if shared.began < requested:
                 # Drop the previous result before reading, so that it doesn't use up the memory
-                # limit for responses (`HELD`).
+                # limit for responses (`MAX_HELD_BYTES`).
                 began, shared.began, shared.outcome = next(_clock), 0, ""
                 shared.outcome, shared.began = await self._outcome(), began
             if isinstance(shared.outcome, str):
@@ -197,7 +201,7 @@ class BlockingQuery:
         """Wait up to `seconds` for the response to change from the one that `index` identifies.
 
         Return the current result and its index. An index that the node doesn't recognize counts as
-        a change, so the current result is returned after `PAUSE`. Raises `Unavailable`, which
+        a change, so the current result is returned after `BATCH_DELAY`. Raises `Unavailable`, which
         becomes a 503, if the node stops during the wait.
 
         One kind of change is reported late. If two nodes write a key with the same version, both
@@ -224,7 +228,7 @@ class BlockingQuery:
                 # the hash would show the change.
                 if self._version and (result := await self.read()).has_index(index):
                     known = result.hash
-                while is_known(result := await self.read(PAUSE)):
+                while is_known(result := await self.read(BATCH_DELAY)):
                     if loop.time() >= deadline:
                         break
                     concerns, known = result.concerns, result.hash
@@ -242,7 +246,7 @@ class BlockingQuery:
             ended.__traceback__ = None
             if ended.reason not in {"slow", "lost"}:
                 raise Unavailable(str(ended)) from None
-            result = await self.read(PAUSE)
+            result = await self.read(BATCH_DELAY)
         finally:
             disconnect.cancel()
         if rights.revoked.is_set():

@@ -16,7 +16,7 @@ from gossip.api.access_rules import AccessLevel
 from gossip.api.responses import json_text
 from gossip.api.scopes import require_right, rights_of
 from gossip.consul.base import QueryView, UnsupportedFeature, integer
-from gossip.consul.blocking import SMALL, Concerns, any_change, require_complete
+from gossip.consul.blocking import SMALL_BODY_BYTES, Concerns, any_change, require_complete
 from gossip.services import Absent, All, AtVersion, Change, ChangeKind, Condition, Entry, Present
 
 RAW: Final = {
@@ -135,7 +135,7 @@ class KvView(QueryView):
         opening = b"["
         # Keep nothing but the JSON of each chunk of keys: no copy of it, and none of the dicts that
         # it was encoded from. They would stay in memory while we wait for the next chunk, without
-        # counting towards the memory limit for responses (`HELD`).
+        # counting towards the memory limit for responses (`MAX_HELD_BYTES`).
         async for items in self._names() if "keys" in query else self._pairs():
             if items:
                 yield opening
@@ -155,17 +155,17 @@ class KvView(QueryView):
     async def _names(self) -> AsyncIterator[bytes]:
         """Yield the key names as JSON, without duplicates.
 
-        If the names fit in `SMALL` bytes, also remember them, so that `concerns()` can ignore
-        writes to keys that are already listed.
+        If the names fit in `SMALL_BODY_BYTES` bytes, also remember them, so that `concerns()` can
+        ignore writes to keys that are already listed.
         """
         listed, last = b"\n", None
         async for step in self._steps_of_names():
             names = [name for name in dict.fromkeys(step) if name != last]
             last = step[-1]
-            if len(listed) <= SMALL:
+            if len(listed) <= SMALL_BODY_BYTES:
                 listed += _lines(names)
             yield _items(names)
-        self._listed = listed if len(listed) <= SMALL else b""
+        self._listed = listed if len(listed) <= SMALL_BODY_BYTES else b""
 
     async def _steps_of_names(self) -> AsyncIterator[list[str]]:
         """Yield the names for a `?keys` response, in chunks.

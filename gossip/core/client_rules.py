@@ -14,16 +14,16 @@ from gossip.core.health import Problem
 from gossip.core.members.reconnect import START_TIMEOUT
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.replica import unsure_text
+from gossip.core.replica.replica import uncertainty_message
 
-CATCH_UP_WITHIN: Final = 3.0
+SYNC_WAIT_TIMEOUT: Final = 3.0
 """Seconds that a request waits for the node's initial sync.
 
 That is enough to download a small data set, or to find out that the cluster has no data.
 """
-POLL: Final = 0.02
+POLL_INTERVAL: Final = 0.02
 """Seconds between two checks of whether a waiting request can continue."""
-SETTLE_WITHIN: Final = 0.3
+SETTLE_TIMEOUT: Final = 0.3
 """Seconds that a shutdown waits for pending writes. A commit normally takes milliseconds."""
 
 
@@ -31,7 +31,7 @@ class NodeState(Protocol):
     """The part of `gossip.core.node.Node` that these rules depend on."""
 
     def get(self, key: str) -> Entry | None: ...
-    def unsure(self, key: str | None = None) -> str | None: ...
+    def why_key_may_exist(self, key: str | None = None) -> str | None: ...
     @property
     def catching_up(self) -> bool: ...
     @property
@@ -39,7 +39,7 @@ class NodeState(Protocol):
     @property
     def starting(self) -> bool: ...
     @property
-    def unready(self) -> Problem | None: ...
+    def readiness_problem(self) -> Problem | None: ...
 
 
 class Wait(NamedTuple):
@@ -51,12 +51,12 @@ class Wait(NamedTuple):
 
 def initial_sync(node: NodeState) -> Wait:
     """Return the wait for a request whose result depends on a key being absent."""
-    return Wait(lambda: node.catching_up, CATCH_UP_WITHIN)
+    return Wait(lambda: node.catching_up, SYNC_WAIT_TIMEOUT)
 
 
 def first_connections(node: NodeState) -> Wait:
     """Return the wait for a request whose result depends on the list of members."""
-    return Wait(lambda: node.starting, START_TIMEOUT + POLL)
+    return Wait(lambda: node.starting, START_TIMEOUT + POLL_INTERVAL)
 
 
 def waits_before_write(
@@ -90,10 +90,10 @@ def check_absence_is_certain(node: NodeState, key: str | None) -> None:
     Pass None instead of a key to check a listing. If the node has stopped waiting for its initial
     sync, the exception is the subclass `Incomplete`.
     """
-    if reason := node.unsure(key):
-        raise Unsure(reason, unsure_text(reason, key))
+    if reason := node.why_key_may_exist(key):
+        raise Unsure(reason, uncertainty_message(reason, key))
     if not node.caught_up:
-        why = f"this node has not caught up with its cluster ({node.unready})"
+        why = f"this node has not caught up with its cluster ({node.readiness_problem})"
         raise Incomplete("behind", why)
 
 

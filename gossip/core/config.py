@@ -12,7 +12,7 @@ from gossip.core.members.record import NodeKey
 
 SWEEP_INTERVAL = 1.0
 """The seconds between two of the periodic checks of members and connections (`HealthSweep`)."""
-SHORTEST_IDLE_TIMEOUT = 2 * SWEEP_INTERVAL
+MIN_IDLE_TIMEOUT = 2 * SWEEP_INTERVAL
 """The lower limit, in seconds, on the timeout for closing a silent connection.
 
 It allows for two periodic checks: one to ping the peer, and one to find that it didn't respond.

@@ -47,7 +47,7 @@ LATE_FOR = LOSSY_FOR
 An overloaded node reads acks late, which looks like packet loss for the next `LOSSY_FOR` seconds.
 This period is equally long, so that `Context.lossy` can ignore that false signal.
 """
-MOST_PATIENCE = 10
+MAX_TIMEOUT_FACTOR = 10
 """The maximum factor by which an overloaded node extends its timeouts. See `Context.waited`."""
 COMPLAINTS, COMPLAINT_LENGTH, COMPLAINT_PERIOD = 5, 300, 60.0
 """The rate limit for logging rejected input.
@@ -148,10 +148,11 @@ class Context:
 
         If this node has stalled in the meantime, count from the last stall instead, because that
         delay isn't the peer's fault. The result is always at least a tenth of the real wait (see
-        `MOST_PATIENCE`), so that a node that stalls constantly still closes dead links eventually.
+        `MAX_TIMEOUT_FACTOR`), so that a node that stalls constantly still closes dead links
+        eventually.
         """
         now = self.now.monotonic
-        return max(now - max(since, self.stalled_at), (now - since) / MOST_PATIENCE)
+        return max(now - max(since, self.stalled_at), (now - since) / MAX_TIMEOUT_FACTOR)
 
     def emit(self, effect: Effect) -> None:
         self._effects.append(effect)
@@ -238,14 +239,14 @@ class Context:
         """
         self.refuse(reason)
         why = why if key is None else f"Ignored the update of key {key[:100]!r}: {why}"
-        self._complain(NoticeKind.INPUT_REFUSED, link, reason, why)
+        self._log_once(NoticeKind.INPUT_REFUSED, link, reason, why)
 
     def close_for_fault(self, link: Link, reason: str, why: str) -> None:
         """Close a link because the peer sent invalid input. Log `why`, and send it `reason`."""
-        self._complain(NoticeKind.LINK_FAULTED, link, reason, why)
+        self._log_once(NoticeKind.LINK_FAULTED, link, reason, why)
         self.close(link, CloseCode.FAULTS, reason)
 
-    def _complain(self, kind: NoticeKind, link: Link, reason: str, why: str) -> None:
+    def _log_once(self, kind: NoticeKind, link: Link, reason: str, why: str) -> None:
         if self.now.monotonic - self._complaints_since >= COMPLAINT_PERIOD:
             self._complaints_since = self.now.monotonic
             self._complaints.clear()

@@ -3,7 +3,7 @@
 import heapq
 from collections.abc import Iterator
 
-_SPARE = 1_000
+_MAX_STALE_ITEMS = 1_000
 """The heap is rebuilt once its outdated items outnumber the queued keys by more than this.
 
 The margin keeps a small heap from being rebuilt too often.
@@ -26,7 +26,7 @@ class DueQueue:
     def add(self, key: str, due_at: float) -> None:
         self._due_times[key] = due_at
         heapq.heappush(self._heap, (due_at, key))
-        if len(self._heap) > 2 * len(self._due_times) + _SPARE:
+        if len(self._heap) > 2 * len(self._due_times) + _MAX_STALE_ITEMS:
             self._heap = [(due_at, key) for key, due_at in self._due_times.items()]
             heapq.heapify(self._heap)
 

@@ -7,7 +7,7 @@ idle process has to wake up only once for all of them.
 
 from collections.abc import Callable, Sequence
 
-from gossip.core.config import SHORTEST_IDLE_TIMEOUT, SWEEP_INTERVAL
+from gossip.core.config import MIN_IDLE_TIMEOUT, SWEEP_INTERVAL
 from gossip.core.context import CloseCode, Context, next_due
 from gossip.core.links import Link
 from gossip.core.members.dial_scheduler import DialScheduler
@@ -50,7 +50,7 @@ class HealthSweep:
         self._reconnector = reconnector
         self._overlay = overlay
         self._dials = dials
-        self._idle_timeout = max(context.config.suspicion_timeout, SHORTEST_IDLE_TIMEOUT)
+        self._idle_timeout = max(context.config.suspicion_timeout, MIN_IDLE_TIMEOUT)
         self._due = 0.0
 
     def start(self) -> float:

@@ -18,13 +18,13 @@ from gossip.core.members.member_table import MemberTable
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Heartbeat, Ping
 
-_MOST_SLOTS = 10
+_MAX_SLOTS = 10
 """The maximum number of time slots into which the heartbeat interval is divided.
 
 With the default interval, each slot then starts together with a health sweep, so an idle process
 needs no extra wake-up to send heartbeats.
 """
-_SHORTEST_SLOT = 0.1
+_MIN_SLOT_TIME = 0.1
 """The minimum length in seconds of the time slots that divide the heartbeat interval. A very short
 interval therefore has fewer slots.
 """
@@ -40,7 +40,7 @@ class Heartbeats:
         self._table = table
         self._send_to_legacy = send_to_legacy
         interval = context.config.heartbeat_interval
-        self._slots = max(1, min(_MOST_SLOTS, int(interval / _SHORTEST_SLOT)))
+        self._slots = max(1, min(_MAX_SLOTS, int(interval / _MIN_SLOT_TIME)))
         self._slot_length = interval / self._slots
         self._slot = 0
         self._due = 0.0

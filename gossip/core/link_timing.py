@@ -11,7 +11,7 @@ from math import inf
 
 import msgspec
 
-SLOWEST = 4_000
+MIN_RATE = 4_000
 """Bytes per second of the slowest link that we support: 32 kbit/s."""
 PAGE_TARGET_TIME = 2.0
 """The target transfer time of a page of entries in seconds, not counting two round trips. It is

@@ -11,7 +11,7 @@ from gossip.core.link_timing import LinkTiming
 from gossip.core.replica.digests import Root, Stage
 from gossip.core.wire.ciphers import Cipher
 
-SETTLED = 10.0
+SETTLED_AGE = 10.0
 """The age in seconds at which a link counts as stable. For example, when `Overlay` trims surplus
 connections in a large cluster, it chooses among the stable links."""
 

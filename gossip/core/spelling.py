@@ -21,7 +21,7 @@ _SYNONYMS: Final = {
 endpoints. The synonyms are written in the normalized form that `_folded` returns.
 """
 _UNITS: Final = {"ttl": ", in seconds from now", "expiresAt": ", in milliseconds since 1970"}
-_SHORT: Final = 3
+_SHORT_NAME_LENGTH: Final = 3
 """Names of up to this length are matched more strictly, because a single changed letter often gives
 an unrelated word, such as `tab` for `tag`."""
 
@@ -54,11 +54,11 @@ def _is_typo(given: str, right: str) -> bool:
     """Whether the names differ by one added, missing, wrong or swapped letter.
 
     The first letter must match, so that `etag` isn't mistaken for a typo of `tag`. Short names are
-    matched more strictly (see `_SHORT`).
+    matched more strictly (see `_SHORT_NAME_LENGTH`).
     """
     if given[:1] != right[0] or abs(len(given) - len(right)) > 1:
         return False
-    if len(right) <= _SHORT and set(given) != set(right):
+    if len(right) <= _SHORT_NAME_LENGTH and set(given) != set(right):
         return given == f"{right}s"
     while given and given[:1] == right[:1]:
         given, right = given[1:], right[1:]

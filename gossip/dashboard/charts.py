@@ -13,9 +13,9 @@ from gossip.core.stats import MemberView
 from gossip.dashboard.rows import display_name
 from gossip.services import Record, Sample
 
-MINUTES: Final = 180
+TABLE_MINUTES: Final = 180
 """The number of recent minutes in the statistics table. The charts cover a longer period."""
-LABELLED: Final = 16
+MAX_LABELS: Final = 16
 """The maximum number of nodes that the diagram labels. With more, names appear only on hover."""
 RADIUS: Final = 100
 
@@ -124,7 +124,7 @@ def picture(me: PeerRecord, all_members: list[MemberView]) -> Picture | None:
             lines.append(TopologyEdge(*dots[one][2:4], *dots[other][2:4], missing))
         if missing:
             gaps.append(f"{names[one]} and {names[other]}")
-    return Picture(list(dots.values()), lines, gaps, len(names) <= LABELLED)
+    return Picture(list(dots.values()), lines, gaps, len(names) <= MAX_LABELS)
 
 
 def _dot(name: str, status: str, fraction: float) -> Dot:

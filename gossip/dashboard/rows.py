@@ -20,13 +20,13 @@ from gossip.utils.escaping import in_text, visible
 
 SHORT_ID = 20
 """The maximum length of a node ID that is shown in full. Generated IDs have 66 characters."""
-PREVIEW = 120
+PREVIEW_LENGTH = 120
 """The number of characters of a value that are shown next to its key."""
-SHOWN = 16_384
+MAX_SHOWN = 16_384
 """The size in bytes above which an expanded row truncates its value. A page has up to 25 values."""
 STATUS_TEXTS = {"active": "active", "suspected": "suspected", "lost": "lost", "inactive": "left"}
 """The label that the pages show for each member status."""
-_LAST = 253_402_300_799_000
+_MAX_TIMESTAMP = 253_402_300_799_000
 """The last second of the year 9999, in Unix milliseconds. `datetime` supports nothing later."""
 _DATA = {None: "", True: "in sync", False: "differs"}
 _LINK = {None: "", "keys": "encrypted", "tls": "TLS", "none": "not encrypted"}
@@ -79,7 +79,7 @@ def member_row(view: MemberView, now: int) -> MemberTableRow:
     """Return the table row for a member. `now` is the node's Unix time in milliseconds."""
     record = view.record
     address = record.api_endpoint or record.gossip_endpoint or ""
-    since = last_sign(view)
+    since = last_seen_at(view)
     return MemberTableRow(
         node_id=record.node_id,
         name=display_name(record),
@@ -107,7 +107,7 @@ def shown_tags(record: PeerRecord) -> list[str]:
     return [visible(text) for text in tag_texts(record)]
 
 
-def last_sign(view: MemberView) -> int:
+def last_seen_at(view: MemberView) -> int:
     """Return when a member was last seen, as Unix time in milliseconds.
 
     This is the earlier of `last_seen` and `silent_since`. `silent_since` alone could be too late,
@@ -128,16 +128,16 @@ def version_order(view: MemberView) -> tuple[list[int], str, str]:
 def entry_row(entry: Entry, now: int) -> EntryTableRow:
     """Return the table row for an entry that has a value. `now` is Unix time in milliseconds."""
     text = entry.value or b""
-    whole = len(text) <= SHOWN
-    shown = msgspec.json.format(text, indent=2) if whole else text[:SHOWN]
-    if whole and len(shown) > 2 * SHOWN:
+    whole = len(text) <= MAX_SHOWN
+    shown = msgspec.json.format(text, indent=2) if whole else text[:MAX_SHOWN]
+    if whole and len(shown) > 2 * MAX_SHOWN:
         # Indentation can make deeply nested JSON 30 times as long, so show the compact form.
         shown = text
     return EntryTableRow(
         key=visible(entry.key),
-        preview=preview(text, PREVIEW),
+        preview=preview(text, PREVIEW_LENGTH),
         value=in_text(shown.decode(errors="ignore")),
-        rest="" if whole else f"Showing the first {SHOWN:,} of {len(text):,} bytes.",
+        rest="" if whole else f"Showing the first {MAX_SHOWN:,} of {len(text):,} bytes.",
         href=path_of(entry.key),
         tag=entry.tag,
         ttl=0 if entry.expires_at is None else max(1, (entry.expires_at - now) // 1000),
@@ -211,7 +211,7 @@ def clock(millis: int) -> str:
 
 def moment(millis: int) -> str:
     """Format Unix time in milliseconds as a date and time, or as a number if it is out of range."""
-    if not 0 < millis <= _LAST:
+    if not 0 < millis <= _MAX_TIMESTAMP:
         return f"{millis} ms"
     return f"{_local(millis):%Y-%m-%d %H:%M:%S %Z}"
 

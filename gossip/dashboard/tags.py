@@ -9,7 +9,7 @@ from gossip.dashboard.rows import display_name
 from gossip.dashboard.summaries import by_status
 from gossip.utils.escaping import literal, visible
 
-SHOWN: Final = 6
+MAX_SHOWN: Final = 6
 """The maximum number of values shown for each tag, and of members shown for each value.
 
 The Members view lists the rest.
@@ -68,14 +68,14 @@ def _service(name: str, values: dict[str, list[Holder]]) -> Service:
         holders.sort(key=lambda holder: (WORST_FIRST[holder.status], holder.name.lower()))
     ordered = sorted(values.items(), key=lambda item: (WORST_FIRST[item[1][0].status], item[0]))
     shown = [
-        TagValue(visible(value), holders[:SHOWN], len(holders[SHOWN:]))
-        for value, holders in ordered[:SHOWN]
+        TagValue(visible(value), holders[:MAX_SHOWN], len(holders[MAX_SHOWN:]))
+        for value, holders in ordered[:MAX_SHOWN]
     ]
     return Service(
         name=visible(name),
         counts=by_status(holder.status for holders in values.values() for holder in holders),
         status=shown[0].holders[0].status,
         values=shown,
-        left_out=len(ordered[SHOWN:]),
+        left_out=len(ordered[MAX_SHOWN:]),
         href=PageParams(view="members", member=visible(f"{name}=")).link(),
     )

@@ -41,13 +41,13 @@ HEADERS: Final = {
     "Cache-Control": "no-store",
 }
 
-WITHIN: Final = 1.0
+HISTORY_TIMEOUT: Final = 1.0
 """The number of seconds that the page waits for the worker to return the node's history."""
-TROUBLES: Final = 100
+MAX_TROUBLE_EVENTS: Final = 100
 """How many `trouble` events to read from the history, to find when the current problems began."""
-PIPS: Final = 120
+MAX_DOTS: Final = 120
 """The maximum number of members shown as dots in the overview. This many fit on a phone."""
-RECENT: Final = 5
+MAX_RECENT_ITEMS: Final = 5
 """The number of recent events that the overview shows."""
 REASONS_IN_VIEW: Final = {
     "members": {
@@ -68,7 +68,7 @@ REASONS_IN_VIEW: Final = {
     },
 }
 """The health problems that the Members and Entries views show. The overview shows all problems."""
-AT_ONCE: Final = 8
+MAX_PARALLEL: Final = 8
 """The maximum number of status page requests that one event loop handles concurrently.
 
 Other requests wait before they read anything from the node, which limits memory use.
@@ -82,7 +82,7 @@ async def status(request: HttpRequest) -> HttpResponseBase:
     if request.method == "OPTIONS":
         # HAProxy's default HTTP health check sends `OPTIONS /`.
         return HttpResponse(status=204, headers={"Allow": "GET, HEAD"})
-    async with _semaphores.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(AT_ONCE)):
+    async with _semaphores.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(MAX_PARALLEL)):
         try:
             snapshot = await _read(queries.parse(request.GET))
         except (services.NoEngine, services.Unavailable) as error:
@@ -191,15 +191,15 @@ def _is_drawn(now: Overview) -> bool:
 async def _read_history(query: PageParams) -> HistoryPage | None:
     # Only the worker has the history. If it doesn't respond in time, show the page without history.
     with suppress(TimeoutError, services.NoEngine, services.Unavailable):
-        async with asyncio.timeout(WITHIN):
+        async with asyncio.timeout(HISTORY_TIMEOUT):
             if query.view == "overview":
                 await services.ask_for_links()
             charted = query.view == "history"
             return HistoryPage(
                 await services.ahistory(before=query.before or None, limit=queries.ROWS + 1),
-                await services.ahistory(SAMPLE, limit=charts.MINUTES) if charted else [],
-                await services.ahistory("trouble", limit=TROUBLES),
-                await services.ahistory("trouble_over", limit=TROUBLES),
+                await services.ahistory(SAMPLE, limit=charts.TABLE_MINUTES) if charted else [],
+                await services.ahistory("trouble", limit=MAX_TROUBLE_EVENTS),
+                await services.ahistory("trouble_over", limit=MAX_TROUBLE_EVENTS),
             )
     return None
 
@@ -252,12 +252,12 @@ def _context(seen: Snapshot) -> dict[str, Any]:
 def _overview(seen: Snapshot) -> dict[str, Any]:
     counts = Counter(seen.node.by_status)
     del counts["inactive"]
-    pips = [status for status in queries.WORST_FIRST for _ in range(min(counts[status], PIPS))]
+    pips = [status for status in queries.WORST_FIRST for _ in range(min(counts[status], MAX_DOTS))]
     records = seen.history.records if seen.history else []
     return {
         "counts": summaries.by_status(seen.node.by_status),
-        "pips": pips[:PIPS],
-        "pips_left_out": max(0, counts.total() - PIPS),
+        "pips": pips[:MAX_DOTS],
+        "pips_left_out": max(0, counts.total() - MAX_DOTS),
         "picture": charts.picture(seen.node.me, seen.members) if _is_drawn(seen.node) else None,
         "completeness": facts.completeness(seen.node),
         "quota": facts.quota(seen.node),
@@ -266,7 +266,7 @@ def _overview(seen: Snapshot) -> dict[str, Any]:
         "tags": shown_tags(seen.node.me),
         "started": iso(seen.node.started),
         "uptime": duration(max(0, seen.now - seen.node.started) // 1000),
-        "lines": [summaries.line(record) for record in records[:RECENT]],
+        "lines": [summaries.line(record) for record in records[:MAX_RECENT_ITEMS]],
     }
 
 

@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple, NoReturn
 
 from gossip.core.errors import GossipError
 
-LONGEST: Final = 4_000_000
+MAX_TEXT_SIZE: Final = 4_000_000
 """The length in characters up to which a single JSON value always fits in the scanner's buffer.
 
 A longer value may be rejected. The limit is 30 times the size of the largest value that a node
@@ -19,7 +19,7 @@ accepts, to leave room for indentation and escapes.
 """
 INCOMPLETE: Final = "Check that the file was written and copied completely"
 """Advice for a file that ends too early."""
-_TOKEN: Final = 16
+_TOKEN_LENGTH: Final = 16
 """A syntax error this close to the end of the buffer (in characters) may only mean that the buffer
 ends in the middle of a token.
 """
@@ -92,14 +92,14 @@ class Scanner:
                 return ""
             self._fill()
         self._at = found.start()
-        if not self._ended and len(self._text) - self._at < LONGEST:
+        if not self._ended and len(self._text) - self._at < MAX_TEXT_SIZE:
             self._fill()
         return found[0]
 
     def preview(self) -> "Scanner":
         """Return a separate scanner for looking ahead, without advancing this one.
 
-        It covers at least `LONGEST` characters, or the rest of the file.
+        It covers at least `MAX_TEXT_SIZE` characters, or the rest of the file.
         """
         self.peek()
         return Scanner([self._text[self._at :].encode()])
@@ -153,12 +153,12 @@ class Scanner:
         return found
 
     def _malformed(self, error: json.JSONDecodeError) -> NoReturn:
-        cut = error.msg.startswith("Unterminated") or error.pos > len(self._text) - _TOKEN
+        cut = error.msg.startswith("Unterminated") or error.pos > len(self._text) - _TOKEN_LENGTH
         if cut and not self._ended:
             refuse(
                 self.line,
-                f"the value has more than {LONGEST:,} characters. Check for a missing closing quote"
-                " or bracket, or split the value into several keys",
+                f"the value has more than {MAX_TEXT_SIZE:,} characters. Check for a missing closing"
+                " quote or bracket, or split the value into several keys",
             )
         if error.msg.startswith("Unterminated"):
             refuse(self.line, f"the file ends in the middle of a string. {INCOMPLETE}")
@@ -189,7 +189,8 @@ class Scanner:
         refuse(self.line, f"invalid JSON at {shown!r}{where} ({problem})", UnknownFormat)
 
     def _fill(self) -> None:
-        """Discard the consumed text, and fill the buffer to at least `2 * LONGEST` characters.
+        """Discard the consumed text, and fill the buffer to at least `2 * MAX_TEXT_SIZE`
+        characters.
 
         Reading stops earlier at the end of the file.
         """
@@ -199,7 +200,7 @@ class Scanner:
         for part in self._parts:
             texts.append(part.decode(errors="replace"))
             size += len(texts[-1])
-            if size >= 2 * LONGEST:
+            if size >= 2 * MAX_TEXT_SIZE:
                 break
         else:
             self._ended = True

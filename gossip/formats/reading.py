@@ -140,7 +140,7 @@ class Reader:
     def _data(self) -> Iterator[NumberedEntry]:
         # The file may contain several responses in a row, one for each page of results.
         while self._scanner.peek():
-            for _ in self._inside("data"):
+            for _ in self._wanted_fields("data"):
                 yield from self._members()
 
     def _state(self) -> Iterator[NumberedEntry]:
@@ -171,9 +171,9 @@ class Reader:
 
     def _state_object(self) -> Iterator[NumberedEntry]:
         """Read a `/gossip/state` response, or just the object in its `state` field."""
-        for name in self._inside("data", "state"):
+        for name in self._wanted_fields("data", "state"):
             if name == "state":
-                for _ in self._inside("data"):
+                for _ in self._wanted_fields("data"):
                     yield from self._state_members()
             else:
                 yield from self._state_members()
@@ -192,7 +192,7 @@ class Reader:
                 _check_names(key, item, strict=False)
                 yield item.line, self._described(key, item)
 
-    def _inside(self, *wanted: str) -> Iterator[str]:
+    def _wanted_fields(self, *wanted: str) -> Iterator[str]:
         """Step through the next object, and yield the name of each field that is in `wanted`.
 
         The caller must then read that field's value. Raises `ArchiveFault` if there is no such

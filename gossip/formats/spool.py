@@ -14,7 +14,7 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.steps import BULK_BYTES, in_steps
 from gossip.formats.json_scanner import refuse
 
-BATCH: Final = 200
+BATCH_SIZE: Final = 200
 """The maximum number of entries to fetch in one query."""
 
 _COLUMNS: Final = "key, version, value, expires_at, timestamp, origin, signature"
@@ -90,4 +90,4 @@ class Spool:
     def _select(self, condition: str, key: str) -> list[Entry]:
         query = f"SELECT {_COLUMNS} FROM entry WHERE {condition} ORDER BY key"  # noqa: S608
         with closing(self._database.execute(query, (key,))) as rows:
-            return next(in_steps((Entry(*row) for row in rows), BATCH, BULK_BYTES), [])
+            return next(in_steps((Entry(*row) for row in rows), BATCH_SIZE, BULK_BYTES), [])

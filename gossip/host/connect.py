@@ -28,7 +28,7 @@ from gossip.utils.process_detection import NEEDS_THREADS, can_have_threads
 
 T = TypeVar("T")
 
-FIND_WITHIN: Final = 5.0
+FIND_TIMEOUT: Final = 5.0
 """Seconds to wait for the node by default, since a takeover may be in progress."""
 
 _connections: Final[dict[int, "_Connection"]] = {}
@@ -137,7 +137,7 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: s
 
 
 @contextmanager
-def attached(settings: NodeSettings, *, within: float = FIND_WITHIN) -> Iterator[None]:
+def attached(settings: NodeSettings, *, within: float = FIND_TIMEOUT) -> Iterator[None]:
     """Connect `gossip.services` to a running node for the duration of a `with` block.
 
     You don't normally need this, because `gossip.services` finds the project's own node by itself.

@@ -17,7 +17,7 @@ When a machine shuts down, both processes receive their stop signals at about th
 """
 DRAIN_GRACE: Final = 0.5
 """Seconds that a stopping worker waits for a web process to report that it is draining."""
-REDIAL_WITHIN: Final = 2.0
+REDIAL_TIMEOUT: Final = 2.0
 """Seconds that a stopping embedded node waits for a connection on which to send `leave`.
 
 Connecting and sending `join` take two round trips, or four with TLS.
@@ -33,7 +33,7 @@ class Departure:
         self._role = role
         self._grace = SUCCESSOR_GRACE
 
-    async def outlast_drain(self, seconds: float) -> None:
+    async def serve_during_drain(self, seconds: float) -> None:
         """Keep serving while a web process drains, unless a standby is going to take over.
 
         This waits for at most `seconds`, in addition to `SUCCESSOR_GRACE`.
@@ -64,13 +64,13 @@ class Departure:
 
 
 async def _wait_for_a_link(engine: Engine) -> None:
-    """Wait up to `REDIAL_WITHIN` seconds for a peer connection on which to send `leave`.
+    """Wait up to `REDIAL_TIMEOUT` seconds for a peer connection on which to send `leave`.
 
     A site's server closes all incoming WebSockets before the node stops, so the node needs a new
     connection. It tries to open one for half of the time, and then also accepts one from a peer.
     """
     with suppress(TimeoutError):
-        async with asyncio.timeout(REDIAL_WITHIN):
+        async with asyncio.timeout(REDIAL_TIMEOUT):
             # Check whether any active member has an address that we can connect to. Just after a
             # takeover, `_active` first waits for the node's initial connection attempts.
             if any(view.record.gossip_endpoint for view in await _active(engine)):
@@ -79,16 +79,16 @@ async def _wait_for_a_link(engine: Engine) -> None:
                 # any moment.
                 await engine.close_accepted_links()
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(REDIAL_WITHIN / 2):
-                        if await _becomes_linked(engine):
+                    async with asyncio.timeout(REDIAL_TIMEOUT / 2):
+                        if await _wait_for_link(engine):
                             return
                 # The node couldn't connect to any peer, so use a connection that a peer has opened.
                 # A firewall may allow connections in only that direction.
                 engine.reveal_accepted_links()
-            await _becomes_linked(engine)
+            await _wait_for_link(engine)
 
 
-async def _becomes_linked(engine: Engine) -> bool:
+async def _wait_for_link(engine: Engine) -> bool:
     """Wait until an active member is connected. Return False if no member is active."""
     while True:
         # Sleep before the first check too, because the node may not have noticed yet that its

@@ -20,16 +20,16 @@ from gossip.conf import NodeSettings
 from gossip.core.errors import GossipError, Unavailable
 from gossip.host.election import POLL_INTERVAL
 from gossip.host.launch import Role
-from gossip.host.runner import STOP_WITHIN, Runner
+from gossip.host.runner import STOP_TIMEOUT, Runner
 from gossip.runtime import registry
 from gossip.stores import sqlite
 from gossip.stores.lock import DirectoryTaken, EngineLock
 from gossip.stores.pinned_file import path_of
 from gossip.utils.log import get_logger
 
-START_WITHIN: Final = 10.0
+START_TIMEOUT: Final = 10.0
 """Seconds that a write waits for the node to start. A first start takes less than a second."""
-_POLL: Final = 0.02
+_POLL_INTERVAL: Final = 0.02
 """Seconds between checks of whether the node has started."""
 _WATCH_EVERY: Final = 0.1
 """Seconds between checks of whether the node should stop."""
@@ -49,7 +49,7 @@ def start() -> registry.NodeHandle:
 
     Raises `Unavailable` if the node fails to start, or doesn't start in time.
     """
-    pid, deadline = os.getpid(), time.monotonic() + START_WITHIN
+    pid, deadline = os.getpid(), time.monotonic() + START_TIMEOUT
     error: GossipError | None = None
     while (node := registry.running()) is None:
         if time.monotonic() > deadline:
@@ -58,7 +58,7 @@ def start() -> registry.NodeHandle:
             if (thread := _threads.get(pid)) is None or not thread.is_alive():
                 thread = _threads[pid] = _NodeThread()
                 thread.start()
-        thread.join(_POLL)
+        thread.join(_POLL_INTERVAL)
         # Keep trying if another process has locked the data directory. That process may be about to
         # start serving, or to exit. Give up after any other error.
         if (error := thread.error or error) and not isinstance(error, DirectoryTaken):
@@ -86,7 +86,7 @@ def refuse_if_forked() -> None:
 def _stop() -> None:
     if (thread := _threads.get(os.getpid())) is not None:
         thread.ending.set()
-        thread.join(STOP_WITHIN)
+        thread.join(STOP_TIMEOUT)
 
 
 class _NodeThread(Thread):
@@ -113,7 +113,7 @@ class _NodeThread(Thread):
         runner = Runner(node, Role.DEVELOPMENT)
         running = asyncio.create_task(runner.run())
         while not (running.done() or runner.started.is_set() or self.ending.is_set()):
-            await asyncio.wait((running,), timeout=_POLL)
+            await asyncio.wait((running,), timeout=_POLL_INTERVAL)
         if runner.started.is_set():
             # Log this as a warning, because a new Django project hides lower log levels.
             detail = (

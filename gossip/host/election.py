@@ -27,7 +27,7 @@ from gossip.utils.log import get_logger
 
 POLL_INTERVAL: Final = 0.25
 """Seconds between attempts to win the election, in a process that has lost it."""
-GIVE_WAY_WITHIN: Final = 5.0
+RELEASE_TIMEOUT: Final = 5.0
 """Seconds to wait for a node that started automatically in development to release its lock.
 
 The wait is limited because that node's process may be suspended.
@@ -107,8 +107,8 @@ class _LockElection:
         self._directory = settings.data_dir.stat()
 
     async def campaign(self) -> bool:
-        deadline = time.monotonic() + GIVE_WAY_WITHIN
-        while self._gives_way(taken := self._try()) and time.monotonic() < deadline:  # noqa: ASYNC110  # a lock has to be polled
+        deadline = time.monotonic() + RELEASE_TIMEOUT
+        while self._is_development_holder(taken := self._try()) and time.monotonic() < deadline:  # noqa: ASYNC110  # a lock has to be polled
             await asyncio.sleep(POLL_INTERVAL)
         check_same_node(self._settings, self._role, taken)
         if presence.lacks_redis(self._settings):
@@ -170,13 +170,13 @@ class _LockElection:
                 # current holder might join a cluster in the meantime, and this node would then run
                 # on that cluster's data without any peers.
                 raise
-            if self._gives_way(taken):
+            if self._is_development_holder(taken):
                 self._lock.request()
             return taken
         return None
 
     @staticmethod
-    def _gives_way(taken: DirectoryTaken | None) -> bool:
+    def _is_development_holder(taken: DirectoryTaken | None) -> bool:
         return taken is not None and taken.holder is not None and taken.holder.development
 
     @asynccontextmanager

@@ -184,7 +184,7 @@ async def _end_streams_at_stop(listener: process.Listener) -> None:
 async def _detect_stop_once_tagged(runner: Runner) -> None:
     """Tell the runner about stop signals, once the application has set a node tag at run time.
 
-    Before this process exits, the runner may wait up to `REPLACED_WITHIN` seconds for another
+    Before this process exits, the runner may wait up to `REPLACEMENT_TIMEOUT` seconds for another
     process to copy those tags. A stop signal suggests that the whole server is stopping, so the
     runner then skips that wait.
 

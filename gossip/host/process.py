@@ -25,7 +25,7 @@ EXIT_GRACE: Final = 0.5
 
 This is short because the whole shutdown must fit into 5 seconds.
 """
-SOCKETS: Final = 3_000
+MAX_SOCKETS: Final = 3_000
 """The maximum number of HTTP and WebSocket connections to a server from `gossip.host.servers`.
 
 This leaves room for about 1,000 each of peers, watchers and other clients.
@@ -154,7 +154,7 @@ class Listener:
         await self._connected.wait()
         if not (address := self._address):
             return False
-        if not (found := _only_at(address, _listeners()) or _only_at(address, earlier)):
+        if not (found := _listeners_at(address, _listeners()) or _listeners_at(address, earlier)):
             return False
         # Stop waiting when any descriptor of the socket is closed. With `--fd`, uvicorn closes only
         # its own duplicate.
@@ -173,7 +173,7 @@ def _listeners() -> _Sockets:
     return {each: (name, _inode(each)) for each in descriptors if (name := _listens_at(each))}
 
 
-def _only_at(address: Sequence[Any], sockets: _Sockets) -> dict[int, int | None]:
+def _listeners_at(address: Sequence[Any], sockets: _Sockets) -> dict[int, int | None]:
     """Return the file descriptors that listen on an ASGI `server` address, with their inodes."""
     return {each: inode for each, (name, inode) in sockets.items() if _is_at(name, address)}
 
@@ -284,7 +284,7 @@ def accepted_sockets(wanted: int) -> int:
     return min(wanted, limit - min(OTHERS, limit // 3))
 
 
-def raise_limit(needed: int = SOCKETS + OTHERS) -> int:
+def raise_limit(needed: int = MAX_SOCKETS + OTHERS) -> int:
     """Raise the soft limit on file descriptors to `needed`, as far as the hard limit allows."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft == resource.RLIM_INFINITY or soft >= needed:

@@ -78,7 +78,7 @@ from gossip.rpc.tag_follower import TagFollower
 from gossip.runtime import registry
 from gossip.runtime.interfaces import DatabaseLost
 from gossip.runtime.problems import register_problems
-from gossip.runtime.shared_tags import REPLACED_WITHIN, SharedTags, TagTable
+from gossip.runtime.shared_tags import REPLACEMENT_TIMEOUT, SharedTags, TagTable
 from gossip.runtime.tasks import Tasks, cancel, in_thread
 from gossip.stores.lock import NO_PORT
 from gossip.stores.pinned_file import pinned
@@ -88,7 +88,7 @@ from gossip.utils.stderr import unblocked
 if TYPE_CHECKING:
     from gossip.host.redis.vacancy import Vacancy
 
-STOP_WITHIN: Final = 4.5
+STOP_TIMEOUT: Final = 4.5
 """Seconds allowed for stopping the node, once draining and the project's jobs have ended.
 
 The aim is for the process to exit within 5 seconds.
@@ -168,7 +168,7 @@ class Runner:
     def recycle(self) -> None:
         """Stop a process that the server is replacing, for example after `max_requests`.
 
-        Without Redis, this makes `run` wait, for up to `REPLACED_WITHIN` seconds, until another
+        Without Redis, this makes `run` wait, for up to `REPLACEMENT_TIMEOUT` seconds, until another
         process holds the tags that were set at run time.
         """
         # With Redis, don't wait for another process to copy the node's run-time tags. The
@@ -217,11 +217,11 @@ class Runner:
         finally:
             await self._jobs.stop_gently()
             self._stopping.set()
-            await asyncio.wait((task,), timeout=STOP_WITHIN)
+            await asyncio.wait((task,), timeout=STOP_TIMEOUT)
         if not task.done():
             task.cancel()
             raise NodeFailed(
-                f"The node did not stop within {STOP_WITHIN:g} seconds, so its shutdown was cut"
+                f"The node did not stop within {STOP_TIMEOUT:g} seconds, so its shutdown was cut"
                 " short. Check whether its disk, its database or Redis has stopped responding."
             )
         task.result()
@@ -231,7 +231,7 @@ class Runner:
         with_redis = self._settings.redis_url is not None
         if self._role is Role.WORKER:
             if with_redis and self._departure is not None:
-                await self._departure.outlast_drain(self._drain_for)
+                await self._departure.serve_during_drain(self._drain_for)
             return
         keeping = Tasks()
         if with_redis and self._remote is not None:
@@ -244,19 +244,19 @@ class Runner:
     async def _hand_over_tags(self) -> None:
         """Give another process time to copy the node tags that were set at run time.
 
-        This waits for at most `REPLACED_WITHIN` seconds. It returns early if the whole server is
-        stopping, or if no other process is expected to connect.
+        This waits for at most `REPLACEMENT_TIMEOUT` seconds. It returns early if the whole server
+        is stopping, or if no other process is expected to connect.
         """
         try:
-            async with asyncio.timeout(REPLACED_WITHIN):
+            async with asyncio.timeout(REPLACEMENT_TIMEOUT):
                 while not (self._server_stopping or self._tags is None or self._tags.release()):  # noqa: ASYNC110  # `_tags` can change
                     await asyncio.sleep(0.05)
         except TimeoutError:
             detail = (
                 "The server is replacing this process, but no other process of the node started"
-                f" within {REPLACED_WITHIN:g} seconds. The tags that were set at run time are lost,"
-                " so set them again. To keep them in future, run `manage.py rungossip --no-web`"
-                " next to the server."
+                f" within {REPLACEMENT_TIMEOUT:g} seconds. The tags that were set at run time are"
+                " lost, so set them again. To keep them in future, run `manage.py rungossip"
+                " --no-web` next to the server."
             )
             _log.warning("tags_not_carried", detail=detail)
 
@@ -324,7 +324,7 @@ class Runner:
             else:
                 await self._serve_as_client(held, until_won, tag_follower, wait=duty is Duty.CLIENT)
                 if vacancy is not None and duty is Duty.SUBSTITUTE:
-                    won = await self._substitute(held, vacancy)
+                    won = await self._replace_worker(held, vacancy)
             if won is None:
                 await self._stopping.wait()
                 return
@@ -376,7 +376,7 @@ class Runner:
             await self._wait(election.wait_won())
         return election, builder
 
-    async def _substitute(
+    async def _replace_worker(
         self, held: AsyncExitStack, vacancy: "Vacancy"
     ) -> tuple[Election, EngineBuilder] | None:
         """Try to replace a missing worker. Return None if this process stays a web process."""

@@ -56,7 +56,7 @@ def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
     # The address that the running command listens on overrides the settings.
     environ |= address
     given = _without(given, address)
-    ignored = tuple(_foreign(_without(environ, given)))
+    ignored = tuple(_invalid_generic_names(_without(environ, given)))
     environ = {"PORT": PORT} | _without(environ, ignored)
     try:
         node = load_given(given, environ, Path(getattr(settings, "BASE_DIR", "")).absolute())
@@ -82,7 +82,7 @@ def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
     )
 
 
-def _foreign(environ: Mapping[str, str]) -> Iterator[str]:
+def _invalid_generic_names(environ: Mapping[str, str]) -> Iterator[str]:
     """Yield the names of generic environment variables, such as `HOST`, that have invalid values.
 
     A name is generic if it doesn't start with `GOSSIP_`. The node ignores such a value, because the

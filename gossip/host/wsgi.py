@@ -23,7 +23,7 @@ from gossip.runtime import registry
 from gossip.utils.log import get_logger
 from gossip.utils.process_detection import can_have_threads, is_tested
 
-START_WITHIN: Final = 2.0
+START_TIMEOUT: Final = 2.0
 """Seconds that the first requests wait for signal delivery to start.
 
 This is less than the four seconds that Celery allows for a new process to start.
@@ -86,7 +86,7 @@ class _Sender:
         self._beginning = {"changes", "messages"}
 
     def wait_begun(self) -> None:
-        if not self._admitted.wait(START_WITHIN):
+        if not self._admitted.wait(START_TIMEOUT):
             self._admitted.set()
 
     def start(self) -> None:

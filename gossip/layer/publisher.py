@@ -38,21 +38,21 @@ from gossip.services import Subscription, WatchEnded
 from gossip.utils.log import Outage, get_logger
 from gossip.utils.redis_errors import explain, library_text
 
-PAUSE: Final = 0.025
+BATCH_DELAY: Final = 0.025
 """The minimum pause between batches of changes, in seconds.
 
 Changes are batched because sending a message costs about as much as a write. There is no pause
-after a batch that has reached `FULL` bytes.
+after a batch that has reached `FULL_BATCH_BYTES` bytes.
 """
-FULL: Final = 262_144
+FULL_BATCH_BYTES: Final = 262_144
 """The size in bytes at which a batch of changes counts as full. No pause follows a full batch."""
-SEND_WITHIN: Final = 2.0
+SEND_TIMEOUT: Final = 2.0
 """The number of seconds after which a send to the channel layer is abandoned."""
 HEARTBEAT_SOON: Final = 2.0
 """The number of seconds after a change or a failed send at which an empty message is sent."""
 HEARTBEAT: Final = 30.0
 """The number of seconds between empty messages while nothing changes."""
-RETRY: Final = 1.0
+RETRY_DELAY: Final = 1.0
 """The number of seconds to wait before reopening a watch that has ended."""
 
 _log = get_logger()
@@ -143,7 +143,7 @@ async def _publish(
             # Retry later. For example, the node may still be catching up, or another process may be
             # taking it over.
             _log.debug("publishing_waits", detail=str(error))
-        await asyncio.sleep(RETRY)
+        await asyncio.sleep(RETRY_DELAY)
 
 
 def _single_prefix(prefixes: tuple[str, ...]) -> str:
@@ -179,7 +179,7 @@ class _Group:
 
     async def _try_send(self, message: dict[str, Any]) -> bool:
         try:
-            async with asyncio.timeout(SEND_WITHIN):
+            async with asyncio.timeout(SEND_TIMEOUT):
                 await self._layer.group_send(self._name, message)
         except Exception as error:  # noqa: BLE001  # exception types vary by layer
             text = library_text(error, settings.GOSSIP.redis_passwords)
@@ -205,9 +205,9 @@ async def _forward(
         for group, wants in groups.items():
             await group.send([change for change in changes if wants(change)])
         # Unless the batch was full, pause for at least as long as the send took, up to
-        # `SEND_WITHIN`. An in-memory layer runs in the node's event loop, and with many consumers
+        # `SEND_TIMEOUT`. An in-memory layer runs in the node's event loop, and with many consumers
         # it would otherwise use most of the loop's time.
-        pause = max(PAUSE, min(monotonic() - began, SEND_WITHIN))
+        pause = max(BATCH_DELAY, min(monotonic() - began, SEND_TIMEOUT))
         paused_until = 0.0 if full else monotonic() + pause
 
 
@@ -222,11 +222,11 @@ async def _batch(watch: Subscription[Any], within: float) -> list[Item]:
 async def _fill(changes: list[Item], watch: Subscription[Any]) -> bool:
     """Extend `changes` with already queued changes, and return True if the batch is now full."""
     size = sum(change.size for change in changes)
-    while size < FULL and watch.has_changes:
+    while size < FULL_BATCH_BYTES and watch.has_changes:
         batch = await watch.batch()
         changes += batch
         size += sum(change.size for change in batch)
-    return size >= FULL
+    return size >= FULL_BATCH_BYTES
 
 
 def _raise_if_cancelled() -> None:

@@ -52,7 +52,7 @@ NEUTRAL_MIDDLEWARE: Final = frozenset(
 This list deliberately duplicates the one in `settings.py`, so that middleware that is added there
 later isn't treated as neutral.
 """
-AT_ONCE: Final = 16
+MAX_PARALLEL: Final = 16
 """How many new requests from one queue can run at the same time, each in its own thread.
 
 Each queue has a second set of this many slots, for requests that resume after their view has
@@ -60,7 +60,7 @@ waited, for example for a commit (see `Lane.outward`).
 """
 LOGINS_AT_ONCE: Final = 4
 """How many admin logins can run at the same time. This is low because each may hash a password."""
-BODIES: Final = 8 * 1_048_576
+MAX_UPLOAD_BYTES: Final = 8 * 1_048_576
 """The number of bytes in the `UploadBudget` that concurrent request bodies share.
 
 Bodies from clients that haven't logged in count too, but authorized API writes have a separate
@@ -120,7 +120,10 @@ def long_path(short: handler.ApiHandler) -> Application:
     3. A request with a `Cookie` or `Authorization` header goes into `users`.
     4. Every other request goes into `clients`.
     """
-    respond, budget = ASGIHandler().get_response_async, UploadBudget(max(BODIES, 3 * max_body()))
+    respond, budget = (
+        ASGIHandler().get_response_async,
+        UploadBudget(max(MAX_UPLOAD_BYTES, 3 * max_body())),
+    )
     # The `Host` header is checked first, whatever `MIDDLEWARE` contains.
     checked = HostCheck(respond)
     project = ProjectHandler(checked, budget)
@@ -128,10 +131,10 @@ def long_path(short: handler.ApiHandler) -> Application:
     # if the user database hangs, requests with a session cookie wait for it, but requests with only
     # an API token keep working.
     clients, users, probes = (
-        NodeHandler(handler.with_middleware(respond), budget, Lane(name, AT_ONCE), short)
+        NodeHandler(handler.with_middleware(respond), budget, Lane(name, MAX_PARALLEL), short)
         for name in ("clients", "users", "probes")
     )
-    admin = AdminHandler(checked, budget, Lane("admin", AT_ONCE))
+    admin = AdminHandler(checked, budget, Lane("admin", MAX_PARALLEL))
     login = AdminHandler(checked, budget, Lane("login", LOGINS_AT_ONCE))
     # If the project has added middleware, a path that doesn't resolve here may still reach one of
     # its views. `LocaleMiddleware` does this for paths with a language prefix.

@@ -15,7 +15,7 @@ from django.conf import settings
 from websockets.asyncio.client import ClientConnection, connect, unix_connect
 from websockets.exceptions import ConnectionClosed, ConnectionClosedOK, InvalidHandshake
 
-from gossip.core.client_rules import SETTLE_WITHIN
+from gossip.core.client_rules import SETTLE_TIMEOUT
 from gossip.core.errors import GossipError, Unavailable, WriteUnanswered
 from gossip.core.health import Problem
 from gossip.core.stats import Overview
@@ -41,12 +41,12 @@ CHECK_INTERVAL: Final = 1.0
 """Seconds between two health checks of a connected node."""
 RESPONSE_TIMEOUT: Final = 2.5
 """Seconds without a response after which the worker counts as lost, for example if it is paused."""
-CONNECT_WITHIN: Final = RESPONSE_TIMEOUT
+CONNECT_TIMEOUT: Final = RESPONSE_TIMEOUT
 """The timeout in seconds for connecting to the worker.
 
 It equals `RESPONSE_TIMEOUT`, because a busy worker delays handshakes as much as calls.
 """
-RESTART_WITHIN: Final = 10.0
+RESTART_TIMEOUT: Final = 10.0
 """Seconds to allow for a new worker to start after a graceful stop, before logging an outage."""
 CACHED_METHODS: Final = {Worker.vitals: 0.0, Worker.overview: 0.0, Worker.members: 10.0}
 """Maps each method whose result is cached to the minimum number of seconds between refreshes.
@@ -172,7 +172,7 @@ class RpcClient:
         fields = {"caused_by": self._caused_by} if self._caused_by else {}
         _log.warning("worker_missing", detail=detail or self._explain(), **fields)
         self._outage = self._outage or Outage("worker")
-        self._outage.lasts, self._logged = True, None if fields else self._tried
+        self._outage.ongoing, self._logged = True, None if fields else self._tried
 
     async def wait_connected(self, within: float | None) -> None:
         """Wait up to `within` seconds for the worker to respond, or raise `Unavailable`."""
@@ -286,7 +286,7 @@ class RpcClient:
                 self._last_response_at = monotonic() - TAKEOVER_TIMEOUT
             # A shell that has never found a worker has no outage to report.
             is_expected = self._cached or self._tried or self._logged is None
-            if is_expected and self.silent_for > RESTART_WITHIN:
+            if is_expected and self.silent_for > RESTART_TIMEOUT:
                 self._log_outage()
             if self._session is None:
                 await asyncio.sleep(RECONNECT_INTERVAL)
@@ -410,7 +410,7 @@ class RpcClient:
         if self._outage:
             # Log again if another worker has taken over, and can't be reached either.
             if self._logged is None or (self._tried and self._tried != self._logged):
-                self._logged, self._outage.lasts = self._tried, False
+                self._logged, self._outage.ongoing = self._tried, False
             self._outage.begin(self._explain())
 
     def _explain(self) -> str:
@@ -469,13 +469,13 @@ class _Session:
         await asyncio.wait((self._reader,), timeout=within)
 
     async def settle(self) -> None:
-        """Wait up to `SETTLE_WITHIN` seconds for pending calls to finish.
+        """Wait up to `SETTLE_TIMEOUT` seconds for pending calls to finish.
 
         A stopping node gives its pending writes the same amount of time.
         """
         if self._pending:
             futures = [future for _, future in self._pending.values()]
-            await asyncio.wait(futures, timeout=SETTLE_WITHIN)
+            await asyncio.wait(futures, timeout=SETTLE_TIMEOUT)
 
     def give_up(self, why: str) -> None:
         """Close the connection, and fail all pending calls."""
@@ -517,13 +517,13 @@ async def _open_connection(address: Address, path: str) -> ClientConnection:
         # so that a slow reader's backlog stays in the worker.
         "max_queue": 1 if path in {protocol.STREAM, protocol.SUBSCRIPTIONS} else 16,
         "open_timeout": None,
-        "close_timeout": CONNECT_WITHIN,
+        "close_timeout": CONNECT_TIMEOUT,
         "ping_interval": PING_INTERVAL,
         "ping_timeout": PING_TIMEOUT,
         "user_agent_header": None,
     }
     try:
-        async with lag_tolerant_timeout(CONNECT_WITHIN):
+        async with lag_tolerant_timeout(CONNECT_TIMEOUT):
             if address.path:
                 sock = connected_socket(address.path)
                 return await unix_connect(uri=f"ws://node{path}", sock=sock, **options)

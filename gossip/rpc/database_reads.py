@@ -27,14 +27,14 @@ from gossip.utils.process_detection import NEEDS_THREADS
 
 T = TypeVar("T")
 
-READ_WITHIN: Final = 2.5
+READ_TIMEOUT: Final = 2.5
 """The timeout for one database read by `StoredEntries`, in seconds."""
 KEEP_OPEN: Final = 0.1
 """Seconds to keep the connection open after a read, so that a web page's reads can share it.
 
 This is short because SQLite removes its write-ahead log only when the last connection closes.
 """
-KEYS: Final = 32
+MAX_KEYS: Final = 32
 """The maximum number of keys that one `get_many` call reads, which limits it to 4 MiB of values."""
 _STOPPING: Final = "this process is stopping"
 
@@ -78,18 +78,18 @@ class StoredEntries:
         self._more_work.set()
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
-        """Read the first `KEYS` of these keys from the database. Unknown keys give None."""
-        return await self._run(lambda: [_get(self._alias, key) for key in keys[:KEYS]])
+        """Read the first `MAX_KEYS` of these keys from the database. Unknown keys give None."""
+        return await self._run(lambda: [_get(self._alias, key) for key in keys[:MAX_KEYS]])
 
     def get_now(self, keys: list[str]) -> list[Entry | None]:
         """Read all these keys from the database, blocking the caller. Unknown keys give None."""
         return self.read_now(lambda: [_get(self._alias, key) for key in keys])
 
     def read_now(self, read: Callable[[], T]) -> T:
-        """Run `read` in the reader's thread, and wait up to `READ_WITHIN` seconds for it."""
+        """Run `read` in the reader's thread, and wait up to `READ_TIMEOUT` seconds for it."""
         reading = self._submit(read)
         try:
-            return reading.result(READ_WITHIN)
+            return reading.result(READ_TIMEOUT)
         except (ConfigurationError, TimeoutError) as error:
             reading.cancel()
             raise Unavailable(f"the database of the node does not answer: {error}") from error
@@ -106,7 +106,7 @@ class StoredEntries:
 
     async def _run(self, read: Callable[[], T]) -> T:
         try:
-            async with asyncio.timeout(READ_WITHIN):
+            async with asyncio.timeout(READ_TIMEOUT):
                 return await asyncio.wrap_future(self._submit(read))
         except (ConfigurationError, TimeoutError) as error:
             raise Unavailable(f"neither a worker nor the database answers: {error}") from error
@@ -157,7 +157,7 @@ def _before_fork() -> None:
     _submitting.acquire()
     for reader, job in list(_disconnecting.items()):
         reader.disconnect()
-        wait([job], READ_WITHIN)
+        wait([job], READ_TIMEOUT)
     _disconnecting.clear()
 
 
@@ -236,7 +236,7 @@ def _step(alias: str, prefix: str, after: str) -> list[Entry]:
     """Read the next chunk of a listing, including tombstones.
 
     No index separates tombstones from values. A query that skipped them could therefore take longer
-    than `READ_WITHIN`, and it would also skip a damaged row that has lost its value.
+    than `READ_TIMEOUT`, and it would also skip a damaged row that has lost its value.
     """
     # Check that the database is complete both before and after the read. During the read, the
     # worker may finish downloading missing entries, or set a corrupt row aside.

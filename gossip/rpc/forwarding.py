@@ -20,7 +20,7 @@ from gossip.runtime.tasks import Tasks
 
 WORKER_TIMEOUT: Final = 10.0
 """Seconds that a peer's new connection waits for a worker to become available."""
-LINGER: Final = 1.0
+LINGER_TIME: Final = 1.0
 """The maximum number of seconds for which `ForwardingHub.close` keeps forwarding frames.
 
 The worker often stops at the same time. Peers that miss its `leave` message would treat that as a
@@ -55,7 +55,7 @@ class ForwardingHub:
 
     async def close(self) -> None:
         """Close all connections, after waiting briefly for a stopping worker's last frames."""
-        await self._tasks.ended(LINGER)
+        await self._tasks.ended(LINGER_TIME)
         await self._tasks.stop()
 
 

@@ -81,7 +81,7 @@ WRITING: Final = frozenset({"write", "batch", "merge", "send", "tag"})
 The caller then can't tell whether the worker has made the change.
 """
 
-GROUP: Final = 64
+MAX_GROUP_SIZE: Final = 64
 """The maximum number of requests or responses to send in one WebSocket message."""
 GROUP_BYTES: Final = 4_194_304
 """The size in bytes at which no more requests or responses are added to a WebSocket message.
@@ -262,9 +262,9 @@ def to_exception(fault: RpcFault) -> GossipError:
 class SendBuffer:
     """Collects the RPC messages from one event loop iteration, and sends them in groups.
 
-    Each group is one WebSocket message, limited by `GROUP` and `GROUP_BYTES`. Sending a group costs
-    little more than sending a single request or response. This helps when many writes finish in the
-    same commit, for example.
+    Each group is one WebSocket message, limited by `MAX_GROUP_SIZE` and `GROUP_BYTES`. Sending a
+    group costs little more than sending a single request or response. This helps when many writes
+    finish in the same commit, for example.
     """
 
     def __init__(self, connection: Connection, tasks: Tasks) -> None:
@@ -289,7 +289,7 @@ class SendBuffer:
     def _take(self) -> list[msgspec.Raw]:
         group: list[msgspec.Raw] = []
         size = 0
-        while self._waiting and len(group) < GROUP and size < GROUP_BYTES:
+        while self._waiting and len(group) < MAX_GROUP_SIZE and size < GROUP_BYTES:
             group.append(self._waiting.popleft())
             size += len(group[-1])
         return group

@@ -9,7 +9,7 @@ from time import monotonic, monotonic_ns
 
 import msgspec
 
-from gossip.core.client_rules import CATCH_UP_WITHIN
+from gossip.core.client_rules import SYNC_WAIT_TIMEOUT
 from gossip.core.errors import Unavailable, Unsure
 from gossip.core.events import Copies, KeyWrite
 from gossip.core.health import Mark, Problem
@@ -36,7 +36,7 @@ from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
 from gossip.runtime.write_queue import Written
 
-BLOCK_WITHIN = 1.0
+BLOCKING_TIMEOUT = 1.0
 """Seconds that a synchronous read may block the event loop while it waits for the worker."""
 KEPT_STREAMS = 16
 """The maximum number of `entries` listings that keep a connection open between chunks.
@@ -183,7 +183,7 @@ class RemoteNode:
                 return [found.get(key) for key in keys]
             self._asking = asyncio.run_coroutine_threadsafe(other.get_from_node(keys), other.loop)
             try:
-                return self._asking.result(BLOCK_WITHIN)
+                return self._asking.result(BLOCKING_TIMEOUT)
             except Unsure:
                 raise
             except (TimeoutError, Unavailable):
@@ -269,7 +269,7 @@ class RemoteNode:
         """Yield chunks of entries from the worker, or from the database once the worker is lost."""
         try:
             self._require_connection()
-            within = RESPONSE_TIMEOUT if self.ready else RESPONSE_TIMEOUT + CATCH_UP_WITHIN
+            within = RESPONSE_TIMEOUT if self.ready else RESPONSE_TIMEOUT + SYNC_WAIT_TIMEOUT
             listing = self._listing(within, prefix, after, live=live)
             async with aclosing(listing):
                 async for step in listing:

@@ -37,7 +37,7 @@ from gossip.transport.client import SocketWire, read_loop
 from gossip.utils.log import get_logger
 from gossip.utils.unix_sockets import private_socket
 
-STOP_WITHIN: Final = 0.5
+STOP_TIMEOUT: Final = 0.5
 """Seconds that a stopping server waits for its pending responses to be sent."""
 SOCKET: Final = "node.sock"
 """The name of the Unix socket in the data directory. Only its owner may connect."""
@@ -56,7 +56,7 @@ _OPTIONS: Final[dict[str, Any]] = {
     "max_size": MESSAGE_LIMIT,
     "ping_interval": PING_INTERVAL,
     "ping_timeout": PING_TIMEOUT,
-    "close_timeout": STOP_WITHIN,
+    "close_timeout": STOP_TIMEOUT,
     "server_header": None,
 }
 
@@ -210,12 +210,12 @@ class RpcServer:
         """
         # Let subscriptions that have just ended queue their last items and their reason for ending.
         await asyncio.sleep(0)
-        await self._call_tasks.ended(STOP_WITHIN)
+        await self._call_tasks.ended(STOP_TIMEOUT)
         await self._call_tasks.stop()
         if self._server is not None:
             self._server.close(close_connections=False)
             with suppress(TimeoutError):
-                async with asyncio.timeout(STOP_WITHIN):
+                async with asyncio.timeout(STOP_TIMEOUT):
                     await asyncio.gather(*(caller.close() for caller in self._callers))
 
     def _admit(

@@ -11,7 +11,7 @@ from weakref import WeakValueDictionary
 
 import msgspec
 
-from gossip.core.client_rules import CATCH_UP_WITHIN
+from gossip.core.client_rules import SYNC_WAIT_TIMEOUT
 from gossip.core.errors import GossipError, Unavailable
 from gossip.rpc import protocol
 from gossip.rpc.client import RESPONSE_TIMEOUT, RpcClient
@@ -80,7 +80,7 @@ class _Subscriptions(Generic[T]):
         first: asyncio.Future[object] = asyncio.get_running_loop().create_future()
         self._beginning += 1
         try:
-            async with lag_tolerant_timeout(RESPONSE_TIMEOUT + CATCH_UP_WITHIN):
+            async with lag_tolerant_timeout(RESPONSE_TIMEOUT + SYNC_WAIT_TIMEOUT):
                 receive = partial(self._receive, watch, first)
                 self._unsubscribe[watch] = await self._client.subscribe(request, receive)
                 if isinstance(confirmation := await first, GossipError):
@@ -159,7 +159,7 @@ class RemoteListeners(_Subscriptions[Message | Gap]):
     async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
         """Subscribe to the messages that match `topics`, to be read in the event loop `reader`."""
         listener = listeners.MessageSubscription(
-            topics, self._leave, reader=reader, bound=listeners.QUEUED
+            topics, self._leave, reader=reader, bound=listeners.MAX_QUEUED_BYTES
         )
         await self._begin(listener, Worker.messages, topics)
         return listener

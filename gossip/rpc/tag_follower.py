@@ -4,7 +4,7 @@ Each standby and each ASGI server process other than the worker is a *follower*.
 connects, it offers its own copy of the tag table to the worker. The worker then sends the current
 table, and sends it again after each change. The follower confirms each table that it receives.
 
-The worker disconnects a follower that doesn't confirm within `CONFIRM_WITHIN` seconds. A follower
+The worker disconnects a follower that doesn't confirm within `CONFIRM_TIMEOUT` seconds. A follower
 that was paused for nearly that long may have missed a change, so it discards its table and
 reconnects. See `gossip.runtime.shared_tags` for what happens in a takeover.
 """
@@ -26,15 +26,15 @@ from gossip.runtime.shared_tags import SharedTags, TagTable
 from gossip.runtime.tasks import cancel
 from gossip.utils.log import get_logger
 
-CONFIRM_WITHIN: Final = 5.0
+CONFIRM_TIMEOUT: Final = 5.0
 """Seconds that a tag change waits for a follower to confirm.
 
 This is half of the timeout for the whole call (`gossip.services.dispatch.TIMEOUT`).
 """
-STALL: Final = 4.0
+STALL_TIMEOUT: Final = 4.0
 """A follower discards its tag table if its event loop stalls for more than this many seconds."""
 _TICK: Final = 1.0
-_RETRY: Final = 0.25
+_RETRY_DELAY: Final = 0.25
 """Seconds to wait before trying to connect to the worker again.
 
 An attempt can fail because the worker is stopping, or because it runs an older release.
@@ -75,7 +75,9 @@ class TagFollower:
 
     @property
     def table(self) -> TagTable:
-        """This process's copy of the worker's tags, emptied after a long stall (see `STALL`)."""
+        """This process's copy of the worker's tags, emptied after a long stall (see
+        `STALL_TIMEOUT`).
+        """
         self._check_stall()
         return self._table
 
@@ -113,7 +115,7 @@ class TagFollower:
                     await self._replicate(await upstream.connect(protocol.TAGS))
             finally:
                 self._disconnect()
-            await asyncio.sleep(_RETRY)
+            await asyncio.sleep(_RETRY_DELAY)
 
     async def _replicate(self, connection: Connection) -> None:
         hello = FollowerHello(self.table.shifted(-monotonic()), self._standby)
@@ -143,7 +145,7 @@ class TagFollower:
 
     def _check_stall(self) -> None:
         before, self._last_tick = self._last_tick, monotonic()
-        if self._last_tick - before > STALL:
+        if self._last_tick - before > STALL_TIMEOUT:
             self._table = TagTable()
             self._disconnect()
 
@@ -169,7 +171,7 @@ async def serve_follower(connection: Connection, tags: SharedTags, hello: Follow
             while True:
                 copy.outdated.clear()
                 table = tags.table
-                async with lag_tolerant_timeout(CONFIRM_WITHIN):
+                async with lag_tolerant_timeout(CONFIRM_TIMEOUT):
                     await connection.send(protocol.encode(table.shifted(-monotonic())))
                     await connection.recv()
                 tags.confirm(copy, table.revision)

@@ -42,7 +42,7 @@ HARD_BOUND = Limits().outbox_bytes
 
 Control frames count towards it too.
 """
-CLOSE_WITHIN = 1.0
+SHUTDOWN_TIMEOUT = 1.0
 """Seconds that a closing connection has to flush its send queue.
 
 This must fit into the five seconds that are allowed for the whole shutdown.
@@ -112,14 +112,14 @@ class Outbound:
             self._on_pressure(True)
 
     def close(self, code: int, reason: str) -> None:
-        """Flush the queue for at most `CLOSE_WITHIN` seconds, and then close the socket."""
+        """Flush the queue for at most `SHUTDOWN_TIMEOUT` seconds, and then close the socket."""
         if self._closing:
             return
         self._closing = True
         self._close_frame = (code, reason)
         self._wake.set()
         loop = asyncio.get_running_loop()
-        self._deadline = loop.call_later(CLOSE_WITHIN, self._task.cancel)
+        self._deadline = loop.call_later(SHUTDOWN_TIMEOUT, self._task.cancel)
 
     def abandon(self) -> None:
         """Drop what is queued, because the socket is closed."""
@@ -171,7 +171,7 @@ class LinkConnection:
         self._size = 0
         self._room: asyncio.Event | None = None
         self._closed = False
-        self._outbound = Outbound(wire, self._pressure)
+        self._outbound = Outbound(wire, self._report_blocked)
         inbox.enlist(self)
 
     def move_to(self, inbox: Inbox) -> None:
@@ -256,7 +256,7 @@ class LinkConnection:
             self._room.set()
             self._room = None
 
-    def _pressure(self, blocked: bool) -> None:
+    def _report_blocked(self, blocked: bool) -> None:
         self._inbox.enqueue(LinkBlocked(self.id) if blocked else LinkWritable(self.id))
 
 

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 _log = get_logger()
 
-LEAVE_WITHIN = 1.0
+LEAVE_TIMEOUT = 1.0
 """Seconds that a shutdown waits for the node to handle its queued events and leave the cluster."""
 
 
@@ -140,14 +140,14 @@ class Engine:
             and self._shutdown_task is None
             and self.error is None
             and self._prepared.journal.error is None
-            and self._components.node.unready is None
+            and self._components.node.readiness_problem is None
         )
 
     @property
     def reasons(self) -> tuple[str, ...]:
         """Descriptions of the health problems that the engine knows of, such as database errors."""
         reasons = [*self._added_reasons, *self._extra_reasons(), *process_problems()]
-        if unready := self._components.node.unready:
+        if unready := self._components.node.readiness_problem:
             # Report the problem without progress details. This property may be read from another
             # thread, where it isn't safe to ask the core for them.
             reasons.append(unready.reason())
@@ -317,7 +317,7 @@ class Engine:
                     await driver.hand_over()
                 driver.leave()
             # If the driver task fails during this wait, `_on_task_done` logs the error.
-            _, late = await asyncio.wait((self._driver_task,), timeout=LEAVE_WITHIN)
+            _, late = await asyncio.wait((self._driver_task,), timeout=LEAVE_TIMEOUT)
             if late:
                 # The driver may be stuck in `OwnershipGuard.check`, so cancel it.
                 self._driver_task.cancel()

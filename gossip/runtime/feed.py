@@ -26,15 +26,15 @@ from gossip.runtime.watch import (
     WatchRefused,
 )
 from gossip.runtime.watchers import (
-    HELD,
+    MAX_HELD_BYTES,
     WATCHERS,  # noqa: F401  (version 0.1 had it here)
     WatchCounts,
     Watchers,
 )
 
-RING: Final = 2 * 1_048_576
+BUFFER_BYTES: Final = 2 * 1_048_576
 """The size in bytes of the buffer of recent changes. It can hold the largest batch of writes."""
-LINGER: Final = 60.0
+LINGER_TIME: Final = 60.0
 """Seconds for which changes are still buffered after the last watcher has disconnected.
 
 This gives the watcher time to reconnect and receive what it missed. The value is a guess, chosen to
@@ -47,7 +47,9 @@ _MEMBER_KINDS = frozenset(kind.value for kind in ChangeKind if kind.value.starts
 class Feed:
     """Sends changes to watchers. Everything here runs in the node's event loop."""
 
-    def __init__(self, *, ring: int = RING, linger: float = LINGER, held: int = HELD) -> None:
+    def __init__(
+        self, *, ring: int = BUFFER_BYTES, linger: float = LINGER_TIME, held: int = MAX_HELD_BYTES
+    ) -> None:
         self.watched = False
         """Whether changes are being recorded. If False, the driver can skip reporting them."""
         self._ring_limit = ring

@@ -27,7 +27,7 @@ POLL_INTERVAL: Final = 5.0
 """Seconds between two polls of health."""
 SAMPLE_EVERY: Final = 60.0
 """The period that each metrics sample covers, in seconds."""
-PAUSED: Final = 5.0
+PAUSE_THRESHOLD: Final = 5.0
 """If a health poll is more than this many seconds late, the process is considered to have paused.
 
 Load alone is unlikely to cause such a long delay.
@@ -146,7 +146,7 @@ class Recorder:
         and health problems that have appeared or disappeared.
         """
         up = uptime()
-        if self._polled_at is not None and up - self._polled_at - POLL_INTERVAL > PAUSED:
+        if self._polled_at is not None and up - self._polled_at - POLL_INTERVAL > PAUSE_THRESHOLD:
             away = f"{up - self._polled_at - POLL_INTERVAL:.0f}"
             _log.warning("paused", seconds=away)
             self.history.add(now.wall, "paused", detail=away)

@@ -16,7 +16,7 @@ from gossip.core.errors import Unsure, WriteRefused
 from gossip.core.events import Copies, ForgetRequested, KeyWrite, LinksWanted, TagRequested
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.replica import unsure_text
+from gossip.core.replica.replica import uncertainty_message
 from gossip.core.replica.steps import BULK_BYTES, STEP_BYTES, in_steps
 from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.core.user_messages import Outgoing
@@ -135,7 +135,7 @@ class InProcessNode:
             return not self._driver.merging, entry
         # Don't trust a missing key until the node has handled its start event. Before that, the
         # node doesn't know whether its data is incomplete or corrupt.
-        sure = sequence > 0 and self._node.caught_up and not self._node.unsure(key)
+        sure = sequence > 0 and self._node.caught_up and not self._node.why_key_may_exist(key)
         # Trust a missing key only if the node handled no event during the read (`sequence` is even
         # and unchanged). Otherwise, the node may have received the key and finished its initial
         # sync between our lookup and the check above.
@@ -156,12 +156,12 @@ class InProcessNode:
         # Give up as soon as shutdown begins, so that the request gets a response before the server
         # closes its connection.
         while wait.condition() and self._driver.accepting and self.loop.time() < deadline:  # noqa: ASYNC110  # there is no event to wait for
-            await asyncio.sleep(client_rules.POLL)
+            await asyncio.sleep(client_rules.POLL_INTERVAL)
 
     async def _wait_until_sure(self) -> None:
         await self._wait(client_rules.initial_sync(self._node))
-        if reason := self._node.unsure():
-            raise Unsure(reason, unsure_text(reason, None))
+        if reason := self._node.why_key_may_exist():
+            raise Unsure(reason, uncertainty_message(reason, None))
 
     def entries(
         self, prefix: str = "", after: str = "", *, live: bool = False
@@ -169,7 +169,7 @@ class InProcessNode:
         """Yield chunks of the entries whose keys have `prefix` and sort after `after`.
 
         Keys that are added during the iteration may be missed. If the node is still catching up
-        with the cluster, the iterator first waits up to `CATCH_UP_WITHIN` seconds, and raises
+        with the cluster, the iterator first waits up to `SYNC_WAIT_TIMEOUT` seconds, and raises
         `Unsure` if that isn't enough.
         """
         if self._node.catching_up:

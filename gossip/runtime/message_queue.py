@@ -36,19 +36,20 @@ SEND_TIMEOUT: Final = 3.0
 
 The value is a guess: longer than the delay of a busy peer, and well below client timeouts.
 """
-WAITING: Final = 16 * 1_048_576
+MAX_WAITING_BYTES: Final = 16 * 1_048_576
 """The maximum total size, in bytes, of the messages that wait for the same destinations.
 
 A `send` call that would exceed it is rejected as `overloaded`.
 """
-ALL_WAITING: Final = 2 * WAITING
+ALL_WAITING: Final = 2 * MAX_WAITING_BYTES
 """The limit in bytes for all blocked sends together.
 
-It is greater than `WAITING`, so that the queue for one slow member can't use up all the space.
+It is greater than `MAX_WAITING_BYTES`, so that the queue for one slow member can't use up all the
+space.
 """
-RECORD: Final = 200
+ITEM_OVERHEAD: Final = 200
 """The approximate memory overhead of a message in bytes, excluding its topic and value."""
-CALL: Final = 1_000
+CALL_OVERHEAD: Final = 1_000
 """The approximate memory overhead of a blocked `send` call in bytes, excluding its messages."""
 
 _UNREACHABLE: Final = {
@@ -176,8 +177,8 @@ class MessageQueue:
         self._accepted_size += _size(messages)
 
     async def _wait(self, destinations: frozenset[str], messages: Sequence[Outgoing]) -> None:
-        size, queue = CALL + _size(messages), self._queues.get(destinations, _Queue())
-        if queue.size + size > WAITING or self._waiting_size + size > ALL_WAITING:
+        size, queue = CALL_OVERHEAD + _size(messages), self._queues.get(destinations, _Queue())
+        if queue.size + size > MAX_WAITING_BYTES or self._waiting_size + size > ALL_WAITING:
             raise self._overloaded("too many messages wait to be sent")
         loop = asyncio.get_running_loop()
         waiter = loop.create_future()
@@ -206,4 +207,4 @@ class MessageQueue:
 
 
 def _size(messages: Sequence[Outgoing]) -> int:
-    return sum(RECORD + len(message.topic) + len(message.value) for message in messages)
+    return sum(ITEM_OVERHEAD + len(message.topic) + len(message.value) for message in messages)

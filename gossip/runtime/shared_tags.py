@@ -5,12 +5,12 @@ them in a table. The node's standbys and its other ASGI server processes are *fo
 a replica of the tag table (see `gossip.rpc.tag_follower`). A call that changes a tag returns only
 after each follower has confirmed the change or has been disconnected.
 
-A new engine starts with the replica in its own process. For `OFFERS_WITHIN` seconds, it also merges
+A new engine starts with the replica in its own process. For `OFFER_WINDOW` seconds, it also merges
 a more recent replica if another process offers one. That merge skips the tags that clients have
 changed since the takeover.
 
 A server may recycle all its processes at the same time. Without Redis, a recycled process therefore
-delays its exit until another one holds the tags, for up to `REPLACED_WITHIN` seconds (see
+delays its exit until another one holds the tags, for up to `REPLACEMENT_TIMEOUT` seconds (see
 `release`).
 
 Two processes must not both exit, each relying on the other. So an exiting engine marks its table as
@@ -29,12 +29,12 @@ import msgspec
 
 from gossip.core.events import TagRequested
 
-OFFERS_WITHIN: Final = 30.0
+OFFER_WINDOW: Final = 30.0
 """For this many seconds after it starts, an engine accepts tags offered by other processes.
 
 Those processes normally find the new engine within three seconds.
 """
-REPLACED_WITHIN: Final = 15.0
+REPLACEMENT_TIMEOUT: Final = 15.0
 """The most seconds that a recycled web process delays its exit until another one has the tags.
 
 This must stay below 30 seconds, after which gunicorn by default kills a process that hasn't
@@ -108,8 +108,8 @@ class SharedTags:
         """The monotonic time at which a follower last disconnected, or an offered table was merged.
 
         Both events show that the node recently had another process, which the server may be
-        replacing. `release` allows `REPLACED_WITHIN` seconds from this time for the new process to
-        connect.
+        replacing. `release` allows `REPLACEMENT_TIMEOUT` seconds from this time for the new process
+        to connect.
         """
         self._on_tags: Callable[[], None] = lambda: None
 
@@ -121,14 +121,14 @@ class SharedTags:
         `on_tags` is called after each update that leaves the table non-empty.
         """
         self.table, self._on_tags = TagTable((epoch, 0)), on_tags
-        self._offers_end = monotonic() + OFFERS_WITHIN
+        self._offers_end = monotonic() + OFFER_WINDOW
         self.offer(replicated)
 
     def offer(self, offered: TagTable) -> None:
         """Merge a tag table that a process has kept from before this engine took over.
 
         The table is ignored if an equal or later revision was already merged, or if the engine has
-        stopped accepting tables (see `OFFERS_WITHIN`). Tags that clients have changed since the
+        stopped accepting tables (see `OFFER_WINDOW`). Tags that clients have changed since the
         takeover are left alone.
         """
         earlier = offered.revision[0] < self.table.revision[0]
@@ -178,8 +178,8 @@ class SharedTags:
         If there are unexpired tags, this marks the table as `orphaned`, which asks the node's other
         processes to keep them. The result is True once one of those processes has confirmed that.
 
-        The result is also True if no other process has been seen for `REPLACED_WITHIN` seconds. The
-        tags can then be lost when this process exits.
+        The result is also True if no other process has been seen for `REPLACEMENT_TIMEOUT` seconds.
+        The tags can then be lost when this process exits.
         """
         if not self.table.lasting().tags:
             return True
@@ -187,7 +187,7 @@ class SharedTags:
             self._publish(self.table.tags, orphaned=True)
         if self._replicas:
             return any(copy.revision == self.table.revision for copy in self._replicas)
-        return monotonic() > self._other_left + REPLACED_WITHIN
+        return monotonic() > self._other_left + REPLACEMENT_TIMEOUT
 
     def _inherit(self, change: TagRequested) -> None:
         if self._apply(change):

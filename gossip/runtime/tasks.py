@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 from gossip.utils.log import get_logger
 
-END_WITHIN = 0.3
+CANCEL_TIMEOUT = 0.3
 """Seconds that `Tasks.stop` waits for cancelled tasks, out of the five-second shutdown budget."""
 
 CANCEL_EVERY = 0.05
@@ -95,17 +95,19 @@ class Tasks:
                     await asyncio.wait(tuple(self._tasks))
 
     async def stop(self) -> None:
-        """Cancel the tasks repeatedly until they have ended, for at most `END_WITHIN` seconds."""
+        """Cancel the tasks repeatedly until they have ended, for at most `CANCEL_TIMEOUT`
+        seconds.
+        """
         with suppress(TimeoutError):
-            async with asyncio.timeout(END_WITHIN):
+            async with asyncio.timeout(CANCEL_TIMEOUT):
                 await cancel(*self._tasks)
 
     async def stop_gently(self) -> None:
-        """Cancel every task once, and give them `END_WITHIN` seconds to clean up.
+        """Cancel every task once, and give them `CANCEL_TIMEOUT` seconds to clean up.
 
         Use this for a project's own code, whose cleanup a second cancellation would interrupt.
         """
         for task in self._tasks:
             task.cancel()
         if self._tasks:
-            await asyncio.wait(self._tasks, timeout=END_WITHIN)
+            await asyncio.wait(self._tasks, timeout=CANCEL_TIMEOUT)

@@ -10,7 +10,7 @@ from gossip.core.events import Event, Instant, TimerFired
 from gossip.runtime.instruments import Histogram
 from gossip.utils.log import ThrottledWarnings
 
-HELD_UP = 1.0
+LATE_WARNING_AFTER = 1.0
 """Log a warning if a timer fires this many seconds late, since peers may then suspect the node."""
 
 monotonic = partial(time.monotonic)
@@ -54,7 +54,7 @@ class Timers:
     def _fire(self, effect: SetTimer, due: float) -> None:
         del self._handles[effect.timer]
         self.lag.observe(max(0.0, monotonic() - effect.at))
-        if (late := monotonic() - due) >= HELD_UP:
+        if (late := monotonic() - due) >= LATE_WARNING_AFTER:
             self._warnings.warn(
                 "loop_held_up",
                 seconds=f"{late:.1f}",

@@ -1,9 +1,10 @@
 """Tracks the subscriptions of one process, indexes them by prefix, and limits their resource use.
 
 Watchers share the `Change` objects in their queues, so the limit for each queue says little about
-total memory use. A separate check, the *sweep*, limits the total. It runs after every `HELD / 2`
-bytes of changes. If the queues together hold more than `HELD / 2` bytes, the sweep drops each
-watcher that still hasn't read the changes that were in its queue at the previous sweep.
+total memory use. A separate check, the *sweep*, limits the total. It runs after every
+`MAX_HELD_BYTES / 2` bytes of changes. If the queues together hold more than `MAX_HELD_BYTES / 2`
+bytes, the sweep drops each watcher that still hasn't read the changes that were in its queue at the
+previous sweep.
 
 Message listeners are kept in a second set, with the same rules.
 """
@@ -21,21 +22,21 @@ from gossip.utils.log import ThrottledWarnings, get_logger
 
 WATCHERS: Final = 1_024
 """The maximum number of watchers, enough for a thousand clients and a few status pages."""
-INTERNAL: Final = 64
+MAX_INTERNAL: Final = 64
 """The maximum number of internal watchers, in addition to `WATCHERS`.
 
 For example, gossipnode uses an internal watcher to publish changes on the channel layer (see
 `gossip.layer.publisher`).
 """
-DESCRIPTORS: Final = 4
+FILES_PER_WATCHER: Final = 4
 """The process's file descriptor limit is divided by this number to limit the number of watchers.
 
 An HTTP client that watches uses one descriptor, so watchers can use a quarter of all descriptors.
 The rest remain for listeners, peers, other clients and files.
 """
-HELD: Final = 64 * 1_048_576
+MAX_HELD_BYTES: Final = 64 * 1_048_576
 """The approximate limit in bytes for the unread changes of all watchers together."""
-AT_ONCE: Final = 16
+MAX_PARALLEL: Final = 16
 """How many subscribers may read a long queue in one iteration of the node's event loop."""
 
 _log = get_logger()
@@ -66,7 +67,7 @@ class ReaderKind(NamedTuple):
     descriptors: int
 
 
-OF_CHANGES: Final = ReaderKind("watcher", DESCRIPTORS)
+OF_CHANGES: Final = ReaderKind("watcher", FILES_PER_WATCHER)
 
 
 class Watchers(Generic[T]):
@@ -78,7 +79,7 @@ class Watchers(Generic[T]):
     def __init__(
         self,
         leave: Callable[[Subscription[T]], None],
-        held: int = HELD,
+        held: int = MAX_HELD_BYTES,
         kind: ReaderKind = OF_CHANGES,
     ) -> None:
         self._kind = kind
@@ -93,7 +94,7 @@ class Watchers(Generic[T]):
         self._internal = 0
         self._refused = 0
         self._dropped = 0
-        self._slots = asyncio.Semaphore(AT_ONCE)
+        self._slots = asyncio.Semaphore(MAX_PARALLEL)
         self._warnings = ThrottledWarnings()
 
     def __iter__(self) -> Iterator[Subscription[T]]:
@@ -112,7 +113,7 @@ class Watchers(Generic[T]):
 
         `beginning` is the number of subscriptions that were admitted but haven't been added yet.
         """
-        limit = INTERNAL if interest.internal else _max_watchers(self._kind.descriptors)
+        limit = MAX_INTERNAL if interest.internal else _max_watchers(self._kind.descriptors)
         if (self._internal if interest.internal else self.counts.watching + beginning) < limit:
             return
         remedy = "use another node"
@@ -190,9 +191,9 @@ class Watchers(Generic[T]):
     async def _throttle(self) -> None:
         """Wait for a turn to read, so that many subscribers together don't block the event loop.
 
-        Up to `AT_ONCE` subscribers get a turn in each iteration of the loop.
+        Up to `MAX_PARALLEL` subscribers get a turn in each iteration of the loop.
         """
-        if len(self._all) > AT_ONCE:
+        if len(self._all) > MAX_PARALLEL:
             async with self._slots:
                 await asyncio.sleep(0)
 

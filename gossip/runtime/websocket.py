@@ -3,8 +3,8 @@
 In each iteration, the event loop reads once from every socket that has data, and parses everything
 that it has read. An HTTP request needs several iterations, so large reads would slow it down.
 Busy connections therefore share one budget of bytes per iteration, so that several of them cause no
-more delay than a single one. However, each connection may always read `LEAST` bytes. The budget
-applies to outgoing connections to peers, and to incoming ones under gossipnode's own uvicorn
+more delay than a single one. However, each connection may always read `MIN_READ_BYTES` bytes. The
+budget applies to outgoing connections to peers, and to incoming ones under gossipnode's own uvicorn
 server.
 """
 
@@ -44,11 +44,12 @@ PING_TIMEOUT: Final = 20.0
 On an outgoing connection to a peer, any received data counts as a pong.
 """
 BUDGET: Final = 16_384
-"""The bytes per event loop iteration that busy connections share. Each gets at least `LEAST`.
+"""The bytes per event loop iteration that busy connections share. Each gets at least
+`MIN_READ_BYTES`.
 
 That is about 100 short frames.
 """
-LEAST: Final = 2_048
+MIN_READ_BYTES: Final = 2_048
 """The bytes that every connection may read per iteration, even if the budget is used up.
 
 With smaller reads, the overhead of reading would exceed the cost of handling the frames.
@@ -95,7 +96,7 @@ class UnprovenInput:
         self._frames_sent += 1
         self._proven |= self._frames_sent > self._frames_for_strangers
 
-    def waive(self) -> None:
+    def remove_limit(self) -> None:
         """Remove the byte limit, for a client of one of the Django project's own consumers."""
         self._proven = True
 
@@ -126,7 +127,7 @@ class BudgetedReads(asyncio.Protocol):
         of a `bytearray` are copies.
         """
         share = BUDGET // len(_flooding) if self in _flooding else 0
-        self._read_into = memoryview(bytearray(max(LEAST, share)))
+        self._read_into = memoryview(bytearray(max(MIN_READ_BYTES, share)))
         return self._read_into
 
     def buffer_updated(self, nbytes: int) -> None:

@@ -50,17 +50,17 @@ LARGE_WAITING: Final = 100
 Large single writes count too, as do small writes that wait for an earlier write of their key.
 Further writes of these kinds are rejected as `overloaded`.
 """
-SUBMITTED: Final = 128 * 1_048_576
+MAX_SUBMITTED_BYTES: Final = 128 * 1_048_576
 """The limit in bytes for all writes that were submitted to the node and have no reply yet.
 
 It is high enough to leave room for small writes while large batches are pending.
 """
-PAUSE: Final = 0.5
+BATCH_DELAY: Final = 0.5
 """The longest time, in seconds, that a maximum-size batch waits for congestion to clear.
 
 The wait is limited so that a frozen peer can't stop an import.
 """
-_POLL: Final = 0.005
+_POLL_INTERVAL: Final = 0.005
 _LIMITS: Final = Limits()
 
 T = TypeVar("T")
@@ -229,16 +229,16 @@ class WriteQueue:
                         turn.clear()
                         await turn.wait()
                 if is_batch:
-                    await self._let_links_drain(PAUSE * weight / _LIMITS.batch_bytes)
+                    await self._let_links_drain(BATCH_DELAY * weight / _LIMITS.batch_bytes)
                 request = self._submit_batch(writes, copies)
-                self._leave_lines(keys, turn)
+                self._leave_queues(keys, turn)
                 reply = await self._commit(request)
             return await reply
         finally:
-            self._leave_lines(keys, turn)
+            self._leave_queues(keys, turn)
             self._large_bytes -= weight
 
-    def _leave_lines(self, keys: set[str], turn: asyncio.Event) -> None:
+    def _leave_queues(self, keys: set[str], turn: asyncio.Event) -> None:
         """Remove a write from the lines of its keys, and wake the first write of each line.
 
         This empties `keys`, so a second call does nothing.
@@ -266,7 +266,7 @@ class WriteQueue:
         return reply
 
     def _submit_batch(self, writes: Sequence[KeyWrite | Entry], copies: Copies) -> RequestId:
-        full = len(self._replies) >= self._max_pending or self._submitted >= SUBMITTED
+        full = len(self._replies) >= self._max_pending or self._submitted >= MAX_SUBMITTED_BYTES
         if full or not self._open:
             raise self._refusal()
         request = RequestId(next(self._request_ids))
@@ -287,7 +287,7 @@ class WriteQueue:
         loop = asyncio.get_running_loop()
         deadline = loop.time() + within
         while self._open and self._congested() and loop.time() < deadline:  # noqa: ASYNC110  # there is no event to wait for
-            await asyncio.sleep(_POLL)
+            await asyncio.sleep(_POLL_INTERVAL)
 
 
 def _weight(writes: Sequence[KeyWrite | Entry]) -> int:

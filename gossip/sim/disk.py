@@ -23,7 +23,7 @@ from gossip.core.replica.tombstone_hashes import record_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.scheduler import Scheduler
 
-_RETRY = 0.5
+_RETRY_DELAY = 0.5
 """Seconds between retries of a commit whose fsync failed."""
 
 
@@ -174,7 +174,7 @@ class SimJournal:
             return
         self._in_doubt = self._disk.unsynced or (self._in_doubt and self._disk.failing)
         if self._in_doubt:
-            self._scheduler.after(_RETRY, self._synced)
+            self._scheduler.after(_RETRY_DELAY, self._synced)
             later, self._waiting = self._waiting, []
             if later:
                 self._failed(tuple(effect.request for effect in later), "the disk is failing")

@@ -171,4 +171,4 @@ class Services:
         if self._process.alive:
             with suppress(StopIteration):
                 next(call)
-                self._world.scheduler.after(client_rules.POLL, self._run, call)
+                self._world.scheduler.after(client_rules.POLL_INTERVAL, self._run, call)

@@ -30,7 +30,7 @@ A large cluster uses a higher rate, so that all its nodes start within `_STARTED
 """
 _STARTED = 2.0
 """The maximum number of seconds between starting the first node and starting the last."""
-_FORMED_WITHIN = 300.0
+_FORM_TIMEOUT = 300.0
 _SETTLE = 20.0
 """The minimum wait in seconds between startup or churn and the next measurement.
 
@@ -43,14 +43,14 @@ _FALLS = 0.8
 """Traffic counts as falling if a sample has less than this fraction of the previous one's bytes.
 Smaller drops happen by chance in small clusters.
 """
-_AT_REST_WITHIN = 300.0
+_REST_TIMEOUT = 300.0
 _AWAY = 10.0
 """Seconds until a crashed node comes back."""
 _WRITERS = 5
 """The maximum number of nodes that take turns to write."""
 _BETWEEN_WRITES = 0.1
-_EVERYWHERE_WITHIN = 30.0
-_NOTICED_WITHIN = 120.0
+_SPREAD_TIMEOUT = 30.0
+_DETECTION_TIMEOUT = 120.0
 WRITE_POLL_INTERVAL = 0.005
 """Seconds between checks of which nodes have a write. This limits the precision of the results."""
 LIST_POLL_INTERVAL = 0.05
@@ -201,12 +201,10 @@ class _Run:
             if number % 100 == 0:
                 self._progress(f"{number} of {plan.nodes} nodes started")
         try:
-            self._study.formed = cluster.wait_for(
-                self._all_listed, within=_FORMED_WITHIN, every=0.1
-            )
+            self._study.formed = cluster.wait_for(self._all_listed, within=_FORM_TIMEOUT, every=0.1)
             self._progress(f"every node lists all others after {self._study.formed:.1f} s")
         except InvariantBroken:
-            self._progress(f"some member lists are incomplete after {_FORMED_WITHIN:.0f} s")
+            self._progress(f"some member lists are incomplete after {_FORM_TIMEOUT:.0f} s")
         self._settle()
         self._count_notices()
         held = cluster.links_of_each()
@@ -216,14 +214,14 @@ class _Run:
         """Wait for the startup traffic to subside. Under heavy packet loss, this takes longer."""
         cluster, began = self._cluster, self._cluster.now
         before = inf
-        while cluster.now - began < _AT_REST_WITHIN:
+        while cluster.now - began < _REST_TIMEOUT:
             _, sent = self._sent_in(_LULL)
             if sent >= _FALLS * before and cluster.now - began >= _SETTLE:
                 self._study.settled = cluster.now - began
                 self._progress(f"traffic settled {self._study.settled:.0f} s later")
                 return
             before = sent
-        self._progress(f"traffic is still decreasing after {_AT_REST_WITHIN:.0f} s")
+        self._progress(f"traffic is still decreasing after {_REST_TIMEOUT:.0f} s")
 
     def _sent_in(self, seconds: float) -> tuple[int, int]:
         """Run for `seconds`, and return the total frames and bytes sent, including headers."""
@@ -288,7 +286,7 @@ class _Run:
                 while cluster.now < due:
                     self._poll_arrivals(spreading)
             last = cluster.now
-            while spreading and cluster.now - last < _EVERYWHERE_WITHIN:
+            while spreading and cluster.now - last < _SPREAD_TIMEOUT:
                 self._poll_arrivals(spreading)
             cluster.run(0.5)
         self._study.everywhere += [None] * len(spreading)
@@ -379,7 +377,7 @@ class _Run:
         """Return how long each node took to detect this member's failure, and how many didn't."""
         cluster = self._cluster
         began, unaware, times = cluster.now, list(cluster.up), list[float]()
-        while unaware and cluster.now - began < _NOTICED_WITHIN:
+        while unaware and cluster.now - began < _DETECTION_TIMEOUT:
             cluster.run(LIST_POLL_INTERVAL)
             still = [host for host in unaware if host.node.status_of(name) == "active"]
             times += [cluster.now - began] * (len(unaware) - len(still))

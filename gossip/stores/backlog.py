@@ -9,7 +9,7 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.runtime.history import Record
 
-RECORDS = 1_000
+MAX_QUEUED_RECORDS = 1_000
 """The maximum number of queued history records. Beyond this, the oldest are dropped."""
 
 K = TypeVar("K")
@@ -83,7 +83,7 @@ class Backlog:
         """Queue a history record; drop the oldest if there are too many."""
         records = self._waiting.records
         records[record.number] = record
-        if len(records) > RECORDS:
+        if len(records) > MAX_QUEUED_RECORDS:
             del records[min(records)]
 
     def add_sync_status(self, sync_status: QueuedSyncStatus) -> None:
@@ -106,7 +106,7 @@ class Backlog:
         # so that a removal never runs before an entry that was queued earlier for the same key.
         room = limit - len(peers) - len(entries)
         dropped = {} if self._waiting.entries else _take(self._waiting.dropped, room)
-        records = _take(self._waiting.records, RECORDS)
+        records = _take(self._waiting.records, MAX_QUEUED_RECORDS)
         ahead = max(0, self._ahead - len(entries))
         for key in self._waiting.dropped.keys() & written:
             dropped[key] = self._waiting.dropped.pop(key)

@@ -28,11 +28,11 @@ from gossip.utils.log import get_logger
 
 log = get_logger()
 
-_AT_ONCE: Final = 500
+_MAX_BATCH: Final = 500
 """The maximum number of rows that `repair_index` fetches in one query."""
 _CHECK_CACHE_KIB: Final = 32_768
 """The size of SQLite's cache during `repair_index`. It is freed when the connection closes."""
-NAMED: Final = 10
+MAX_LISTED_KEYS: Final = 10
 """The maximum number of keys to list in an error message."""
 _BEHIND: Final = "the node has not caught up with its cluster yet"
 
@@ -122,7 +122,7 @@ def repair_index(alias: str) -> None:
         # a `DELETE` without `WHERE` doesn't look up each row in the index.
         cursor.execute("DELETE FROM gossip_entry")
         last = None
-        while rows := select_after(alias, last, _AT_ONCE, "gossip_copy"):
+        while rows := select_after(alias, last, _MAX_BATCH, "gossip_copy"):
             last = rows[-1]
             upsert_entries(
                 alias, filter(None, [_entry_or_quarantine(alias, row) for _, row in rows])
@@ -200,6 +200,8 @@ def _unrepaired(keys: list[str]) -> str | None:
 
 
 def named(keys: list[str]) -> str:
-    """Format the first `NAMED` keys for an error message, followed by a count of the others."""
-    more = f" and {len(keys) - NAMED:,} more" if len(keys) > NAMED else ""
-    return ", ".join(map(repr, keys[:NAMED])) + more
+    """Format the first `MAX_LISTED_KEYS` keys for an error message, followed by a count of the
+    others.
+    """
+    more = f" and {len(keys) - MAX_LISTED_KEYS:,} more" if len(keys) > MAX_LISTED_KEYS else ""
+    return ", ".join(map(repr, keys[:MAX_LISTED_KEYS])) + more

@@ -15,7 +15,7 @@ from gossip.stores.files import NO_SPACE, sync
 from gossip.stores.location import database_name
 from gossip.stores.pinned_file import path_of
 
-ROOM: Final = 2**20
+MIN_FREE_BYTES: Final = 2**20
 """A disk counts as full until this many bytes fit on it, which is eight of the largest values."""
 _DISK_FULL: Final = "53100"
 """PostgreSQL's error code for a full disk."""
@@ -49,7 +49,7 @@ def full_disk_advice(alias: str) -> str:
 
 
 def has_room(alias: str) -> bool:
-    """Return False if the database's disk has no space for `ROOM` more bytes.
+    """Return False if the database's disk has no space for `MIN_FREE_BYTES` more bytes.
 
     This writes that much data and discards it, so that the result also reflects disk quotas and
     reserved blocks. If the attempt fails for another reason, such as a missing permission, the
@@ -59,7 +59,7 @@ def has_room(alias: str) -> bool:
         if connections[alias].vendor == "sqlite":
             with tempfile.TemporaryFile(dir=path_of(alias).resolve().parent) as file:
                 # Use random bytes, because some file systems compress their data.
-                file.write(os.urandom(ROOM))
+                file.write(os.urandom(MIN_FREE_BYTES))
                 file.flush()
                 sync(file.fileno())
         else:
@@ -67,7 +67,7 @@ def has_room(alias: str) -> bool:
                 cursor.execute(
                     "CREATE TEMPORARY TABLE gossip_room ON COMMIT DROP AS"
                     " SELECT repeat('x', %s) FROM generate_series(1, %s)",
-                    (_ROW_BYTES, ROOM // _ROW_BYTES),
+                    (_ROW_BYTES, MIN_FREE_BYTES // _ROW_BYTES),
                 )
     except OSError as error:
         return error.errno not in NO_SPACE

@@ -28,7 +28,7 @@ Row = Sequence[Any]
 In a damaged row, the values may have any type, and invalid UTF-8 appears as lone surrogates.
 """
 
-_LONGEST_KEY: Final = Limits().key
+_MAX_KEY_BYTES: Final = Limits().key
 _KEY_HASHES: Final = 2**16
 
 _in_order = msgspec.json.Encoder(order="sorted").encode
@@ -115,9 +115,9 @@ def key_of(row: Row) -> str | None:
     Otherwise, the key is returned as stored, so it is wrong if it has more serious damage.
     """
     stored = row[0].encode(errors="surrogateescape") if isinstance(row[0], str) else row[0]
-    if not isinstance(stored, bytes) or not 0 < len(stored) <= _LONGEST_KEY:
+    if not isinstance(stored, bytes) or not 0 < len(stored) <= _MAX_KEY_BYTES:
         return None
-    if (key := _unflipped(stored, row)) is not None:
+    if (key := _repair_bit_flip(stored, row)) is not None:
         return key
     return _text(stored)
 
@@ -145,7 +145,7 @@ def _sorted(value: bytes) -> bytes:
     return _in_order(parse(value))
 
 
-def _unflipped(stored: bytes, row: Row) -> str | None:
+def _repair_bit_flip(stored: bytes, row: Row) -> str | None:
     """Recover a key in which at most one bit has flipped, or return None.
 
     Try the key as `stored`, and then with each bit flipped, until it matches the row's hash.

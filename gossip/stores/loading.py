@@ -34,12 +34,12 @@ from gossip.utils.log import get_logger
 
 log = get_logger()
 
-BATCH = 1_000
+BATCH_SIZE = 1_000
 """The default maximum number of entries in a batch. The caller can pause between batches."""
-AT_START = 5_000
+STARTUP_BATCH_SIZE = 5_000
 """The maximum number of entries to load at a time during startup.
 
-It is larger than `BATCH` because no client is waiting yet, and each batch opens a connection.
+It is larger than `BATCH_SIZE` because no client is waiting yet, and each batch opens a connection.
 """
 
 
@@ -108,7 +108,7 @@ def lacks_file(alias: str) -> bool:
 
 
 def restore_entries(
-    batch: int = AT_START, *, alias: str = "default"
+    batch: int = STARTUP_BATCH_SIZE, *, alias: str = "default"
 ) -> Iterator[tuple[Entry, ...]]:
     """Yield all intact entries at startup, in unordered batches, and quarantine damaged rows."""
     with _reading(alias), transaction.atomic(using=alias, durable=True):
@@ -143,7 +143,7 @@ def load_damaged(*, alias: str = "default") -> tuple[str, ...]:
 
 
 def load_entries(
-    batch: int = BATCH,
+    batch: int = BATCH_SIZE,
     *,
     size: int = BULK_BYTES,
     prefix: str = "",

@@ -37,7 +37,7 @@ def left_behind(alias: str) -> Iterator[str]:
 
 
 def _rows_left_behind(alias: str) -> str | None:
-    left = _filled(alias, belonging_in="default")
+    left = _models_with_rows(alias, belonging_in="default")
     if not left or _created(alias) == _created("default"):
         return None
     return (
@@ -58,7 +58,7 @@ def _created(alias: str) -> object:
 def _state_left_behind(alias: str) -> str | None:
     if same_place(connections[alias].settings_dict, connections["default"].settings_dict):
         return None
-    if not _filled("default", belonging_in=alias):
+    if not _models_with_rows("default", belonging_in=alias):
         return None
     if contents().entries and not contents(alias=alias).entries:
         raise ConfigurationError(
@@ -73,7 +73,7 @@ def _state_left_behind(alias: str) -> str | None:
     )
 
 
-def _filled(alias: str, *, belonging_in: str) -> set[type[Model]]:
+def _models_with_rows(alias: str, *, belonging_in: str) -> set[type[Model]]:
     tables = table_names(alias) - _MADE_BY_DJANGO
     return {
         model

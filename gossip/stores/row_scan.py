@@ -29,7 +29,7 @@ _ON_SERVER: Final = """
     ) AS measured
     WHERE coalesce(ahead, 0) < %s ORDER BY key
 """
-_KEYS: Final = 500
+_MAX_QUERY_KEYS: Final = 500
 """The maximum number of keys in an `IN` list. Old versions of SQLite allow only 999 parameters."""
 
 lenient: Final = partial(str, encoding="utf-8", errors="surrogateescape")
@@ -103,11 +103,11 @@ def select_after(
 
 def select_keys(alias: str, keys: Sequence[str]) -> Iterator[LocatedRow]:
     """Yield the rows for these keys. The caller may write to the database while iterating."""
-    for start in range(0, len(keys), _KEYS):
-        left = set(keys[start : start + _KEYS])
+    for start in range(0, len(keys), _MAX_QUERY_KEYS):
+        left = set(keys[start : start + _MAX_QUERY_KEYS])
         while left:
             clauses = f"WHERE key IN ({', '.join(['%s'] * len(left))})"
-            rows = select_rows(alias, clauses, sorted(left), _KEYS)
+            rows = select_rows(alias, clauses, sorted(left), _MAX_QUERY_KEYS)
             yield from rows
             found = left.intersection(row[0] for _, row in rows)
             left = left - found if found else set()

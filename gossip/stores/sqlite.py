@@ -29,12 +29,12 @@ from django.db import connections
 from gossip.stores.files import keep_private
 from gossip.stores.pinned_file import connections_to, is_lost
 
-CHECKPOINT: Final = 1_000
+CHECKPOINT_PAGES: Final = 1_000
 """The journal runs a checkpoint when a commit leaves this many pages in the write-ahead log.
 
 This is SQLite's default. The commit doesn't return until the checkpoint has finished.
 """
-EARLIER: Final = 50
+EARLY_CHECKPOINT_ROWS: Final = 50
 """Once this many rows have changed, the journal runs a checkpoint if it isn't busy.
 
 This makes it less likely that a later commit has to wait for an automatic checkpoint.
@@ -113,8 +113,10 @@ class Connection(sqlite3.Connection):
         self.execute(f"PRAGMA wal_autocheckpoint = {pages:d}")
 
     def checkpoint_early(self) -> None:
-        """Run a checkpoint if at least `EARLIER` rows have changed, without waiting for readers."""
-        if self.total_changes - self._moved >= EARLIER:
+        """Run a checkpoint if at least `EARLY_CHECKPOINT_ROWS` rows have changed, without waiting
+        for readers.
+        """
+        if self.total_changes - self._moved >= EARLY_CHECKPOINT_ROWS:
             self.checkpoint()
 
     def checkpoint(self) -> bool:

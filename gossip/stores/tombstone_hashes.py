@@ -27,14 +27,14 @@ from gossip.utils.log import get_logger
 log = get_logger()
 
 _LIMITS: Final = Limits()
-_RECORDS: Final = 1_000
+_HASHES_PER_BLOCK: Final = 1_000
 """The number of hashes in a full block (one database row). New hashes fill the last block first."""
-BLOCKS: Final = _LIMITS.tombstone_hashes // _RECORDS + 1
+BLOCKS: Final = _LIMITS.tombstone_hashes // _HASHES_PER_BLOCK + 1
 """The maximum number of blocks to keep, including one extra for the partly filled last block.
 
 The limit applies separately to blocks of hashes and blocks of signed tombstones.
 """
-_AT_ONCE: Final = 50
+_MAX_BATCH: Final = 50
 """The maximum number of rows of tombstone hashes to fetch in one query."""
 
 
@@ -54,7 +54,7 @@ def _item(tombstone: Entry) -> bytes:
 
 
 def _append(rows: QuerySet[HashBlockRow], signed: bool, items: list[bytes]) -> None:
-    full, blocks = _RECORDS * RECORD_BYTES, [bytearray()]
+    full, blocks = _HASHES_PER_BLOCK * RECORD_BYTES, [bytearray()]
     for number, _, content in _blocks(rows.order_by("-id"), 1):
         if content is not None and len(content) < full:
             blocks[0] += content
@@ -90,15 +90,15 @@ def hashes_after(alias: str, last: int) -> tuple[Restored, int] | None:
     Returns their content and the ID to pass as `last` next time, or None if no blocks are left.
     """
     rows = HashBlockRow.objects.using(alias).filter(id__gt=last).order_by("id")
-    if not (blocks := _blocks(rows, _AT_ONCE)):
+    if not (blocks := _blocks(rows, _MAX_BATCH)):
         return None
     records, lines = list[bytes](), list[bytes]()
     for number, signed, content in blocks:
         if content is None:
             detail = (
-                f"The node has forgotten up to {_RECORDS:,} old deletes, because their record is"
-                " damaged. Those keys could return if you import an old export or start a node"
-                " that was offline for a long time. Check the disk for errors."
+                f"The node has forgotten up to {_HASHES_PER_BLOCK:,} old deletes, because their"
+                " record is damaged. Those keys could return if you import an old export or start a"
+                " node that was offline for a long time. Check the disk for errors."
             )
             log.warning("hashes_damaged", block=number, detail=detail)
         elif signed:

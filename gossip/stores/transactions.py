@@ -148,7 +148,7 @@ class Transactions:
                 with connection.cursor() as cursor:
                     cursor.execute("PRAGMA temp_store = MEMORY")
             if isinstance(driver, sqlite.Connection):
-                driver.checkpoint_at(sqlite.CHECKPOINT)
+                driver.checkpoint_at(sqlite.CHECKPOINT_PAGES)
 
     def _upsert(self, entries: Sequence[Entry]) -> None:
         if upsert_entries(self._alias, entries) < len(entries):

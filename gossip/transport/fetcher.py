@@ -23,16 +23,18 @@ from gossip.transport.tls import PeerTls
 
 TIMEOUT: Final = 10.0
 """The timeout in seconds for connecting, the request and the response. DNS has its own timeout."""
-SLOWEST: Final = 262_144
+MIN_RATE: Final = 262_144
 """The slowest download rate, in bytes per second, that can continue without timing out.
 
 Each time this many bytes arrive, the timeout is extended by one second. This lets a large download
 finish on a slow network.
 """
-LARGE: Final = 1_048_576
+LARGE_BYTES: Final = 1_048_576
 """A response counts as large above this many bytes. `LARGE_AT_ONCE` limits such responses."""
 LARGE_AT_ONCE: Final = 2
-"""The maximum number of concurrent downloads over `LARGE` bytes. Each can use up to 100 MiB."""
+"""The maximum number of concurrent downloads over `LARGE_BYTES` bytes. Each can use up to 100
+MiB.
+"""
 READ_SIZE: Final = 4_096
 """The number of bytes to parse before yielding to other tasks.
 
@@ -91,13 +93,13 @@ class HttpFetcher:
         """Read the whole body. The timeout is paused while waiting for other large downloads."""
         body = bytearray()
         async for data in chunks:
-            if len(body) <= LARGE < len(body) + len(data):
+            if len(body) <= LARGE_BYTES < len(body) + len(data):
                 left = (deadline.when() or 0.0) - asyncio.get_running_loop().time()
                 deadline.reschedule(None)
                 await slot.enter_async_context(self._large_slots)
                 deadline.reschedule(asyncio.get_running_loop().time() + left)
             body += data
-            deadline.reschedule((deadline.when() or 0.0) + len(data) / SLOWEST)
+            deadline.reschedule((deadline.when() or 0.0) + len(data) / MIN_RATE)
         return bytes(body)
 
     async def _open(

@@ -18,7 +18,7 @@ _MARKS: Final = (
     (codecs.BOM_UTF16_BE, "utf-16"),
     (codecs.BOM_UTF8, "utf-8-sig"),
 )
-_LONGEST_MARK: Final = 4
+_MAX_BOM_BYTES: Final = 4
 _DECLARABLE: Final = {
     *("utf-16", "utf-16-le", "utf-16-be", "utf-32", "utf-32-le", "utf-32-be"),
     *("iso8859-1", "cp1252"),
@@ -40,7 +40,7 @@ def utf8(data: bytes, declared: str = "") -> bytes:
     ignored if the data has a byte-order mark, or is valid UTF-8 without NUL bytes. JSON must be
     UTF-8 (RFC 8259, 8.1), and some clients declare a charset that they don't use.
     """
-    if mark := _marked(data):
+    if mark := _bom_encoding(data):
         return _decoded(data, mark).encode()
     if b"\0" not in data:
         try:
@@ -57,7 +57,7 @@ def lines(source: BufferedReader, longest: int) -> Generator[bytes, None, None]:
 
     Close the generator before the file. Raises `Undecodable`.
     """
-    encoding = _marked(source.peek(_LONGEST_MARK)) or "utf-8"
+    encoding = _bom_encoding(source.peek(_MAX_BOM_BYTES)) or "utf-8"
     # With `surrogateescape`, invalid bytes cause an error only when their line is encoded below, so
     # the error can include the line number.
     text = TextIOWrapper(source, encoding, errors="surrogateescape")
@@ -67,12 +67,12 @@ def lines(source: BufferedReader, longest: int) -> Generator[bytes, None, None]:
             yield line.encode()
             number += line.count("\n")
     except UnicodeError:
-        raise Undecodable(number, _is_not(encoding)) from None
+        raise Undecodable(number, _wrong_encoding(encoding)) from None
     finally:
         text.detach()
 
 
-def _marked(data: bytes) -> str | None:
+def _bom_encoding(data: bytes) -> str | None:
     return next((encoding for mark, encoding in _MARKS if data.startswith(mark)), None)
 
 
@@ -81,14 +81,14 @@ def _decoded(data: bytes, encoding: str) -> str:
         text = data.decode(encoding)
     except UnicodeDecodeError as error:
         before = data[: error.start].decode(encoding, errors="replace")
-        raise Undecodable(before.count("\n") + 1, _is_not(encoding)) from None
+        raise Undecodable(before.count("\n") + 1, _wrong_encoding(encoding)) from None
     before, nul, _ = text.partition("\0")
     if nul:
         raise Undecodable(before.count("\n") + 1, "holds a NUL, as UTF-16 does")
     return text
 
 
-def _is_not(encoding: str) -> str:
+def _wrong_encoding(encoding: str) -> str:
     return f"is not {encoding.removesuffix('-sig').upper()}"
 
 

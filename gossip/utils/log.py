@@ -98,18 +98,18 @@ class Outage:
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self.lasts = False
+        self.ongoing = False
 
     def begin(self, error: object, /, **fields: object) -> None:
         """Record a failure, and log it if it is the first of this outage."""
-        if not self.lasts:
-            self.lasts = True
+        if not self.ongoing:
+            self.ongoing = True
             _log.warning(
                 f"{self._name}_failing", detail=str(error) or type(error).__name__, **fields
             )
 
     def end(self, **fields: object) -> None:
         """Record a success, and log the recovery if there was an outage."""
-        if self.lasts:
-            self.lasts = False
+        if self.ongoing:
+            self.ongoing = False
             _log.info(f"{self._name}_recovered", **fields)

@@ -12,7 +12,7 @@ HEADERS: Final = {
     # Turn off nginx's buffering, which would hold events back until the buffer is full.
     "X-Accel-Buffering": "no",
 }
-RETRY: Final = 3_000
+RETRY_DELAY: Final = 3_000
 """Milliseconds that a browser waits before it reconnects after its stream was rejected."""
 
 # These are matched as suffixes, because a node may be served under a URL prefix.
@@ -44,4 +44,4 @@ def is_event_source(method: str | None, path: str, accept: str) -> bool:
 
 def retry_stream(message: str) -> bytes:
     """Return the body to send to an `EventSource` instead of a 503, so that it retries later."""
-    return b"retry: %d\n%b" % (RETRY, end("refused", message))
+    return b"retry: %d\n%b" % (RETRY_DELAY, end("refused", message))

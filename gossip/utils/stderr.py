@@ -25,14 +25,14 @@ from typing import Final
 
 from gossip.utils.escaping import for_stream
 
-QUEUED: Final = 1_048_576
+MAX_QUEUED_BYTES: Final = 1_048_576
 """Above this many unwritten bytes (a few thousand lines), the oldest queued lines are dropped."""
 WRITE_TIMEOUT: Final = 0.1
 """Seconds that a logging call waits for its line to be written.
 
 After a timeout, later calls don't wait at all until the queue has emptied.
 """
-AT_EXIT: Final = 1.0
+EXIT_FLUSH_TIMEOUT: Final = 1.0
 """Seconds that an exiting process waits for the queued lines to be written."""
 _DESCRIPTOR: Final = 2
 _waits: Final = ContextVar("waits", default=True)
@@ -101,7 +101,7 @@ class Stderr(TextIOBase):
             return
         with self._changed:
             self._flows |= not self._unwritten
-            while self._queue and self._unwritten + len(data) > QUEUED:
+            while self._queue and self._unwritten + len(data) > MAX_QUEUED_BYTES:
                 oldest = self._queue.popleft()
                 self._unwritten -= len(oldest)
                 self.dropped += oldest.count(b"\n")
@@ -115,7 +115,7 @@ class Stderr(TextIOBase):
                 self.wait(WRITE_TIMEOUT)
                 self._flows = not self._unwritten
 
-    def wait(self, within: float = AT_EXIT) -> None:
+    def wait(self, within: float = EXIT_FLUSH_TIMEOUT) -> None:
         with self._changed:
             self._changed.wait_for(lambda: not self._unwritten, within)
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
 
-LONGEST_PATH: Final = 103
+MAX_PATH_BYTES: Final = 103
 """The longest socket path, in bytes, that Linux, macOS and the BSDs all accept."""
 DESCRIPTORS: Final = Path("/proc/self/fd")
 """The directory in which Linux provides a path for each open file of the process."""
@@ -35,7 +35,7 @@ def short_path(path: Path) -> Iterator[str]:
     Raises:
         OSError: The socket's directory can't be opened, or the link can't be created.
     """
-    if len(os.fsencode(path)) <= LONGEST_PATH:
+    if len(os.fsencode(path)) <= MAX_PATH_BYTES:
         yield str(path)
     elif DESCRIPTORS.is_dir():
         # This also works in a container that has no writable temporary directory.

@@ -20,7 +20,7 @@ from typing import IO, Final, NamedTuple, TypeAlias, TypeVar
 import typer
 
 from gossipnode.cli.exit_codes import ExitCode, Failure
-from gossipnode.cli.output import LONGEST_INPUT, print_line, print_stderr
+from gossipnode.cli.output import MAX_INPUT_BYTES, print_line, print_stderr
 
 STOP_TIMEOUT: Final = 5.0
 """Seconds between SIGTERM and SIGKILL for the program. This is half of Docker's stop timeout, so
@@ -109,7 +109,7 @@ class Program:
     def run(self, report: Report, *, capture: bool = False) -> tuple[int, bytes]:
         """Run the program, and return its shell-style exit code and, with `capture`, its output.
 
-        The program is stopped if its captured output exceeds `LONGEST_INPUT` bytes.
+        The program is stopped if its captured output exceeds `MAX_INPUT_BYTES` bytes.
         """
         subject, output = report.subject, subprocess.PIPE if capture else None
         if any("\0" in text for text in report.variables.values()):
@@ -121,7 +121,7 @@ class Program:
         variables = {f"{self._prefix}{name}": text for name, text in report.variables.items()}
         with self._started(os.environ | variables, report.input.encode(), output) as process:
             read = _read_output(process, process.stdout) if process.stdout else b""
-            if len(read) > LONGEST_INPUT:
+            if len(read) > MAX_INPUT_BYTES:
                 print_stderr(
                     f"The --exec program was stopped, because its reply to {subject!r} is too"
                     " large. A reply can have up to 128 KiB."
@@ -217,11 +217,11 @@ def _read_output(process: Process, pipe: IO[bytes]) -> bytes:
     We can't just wait for EOF, because a child of the program may keep the pipe open forever.
     """
     output = b""
-    while len(output) <= LONGEST_INPUT:
+    while len(output) <= MAX_INPUT_BYTES:
         has_ended = process.poll() is not None
         if select.select([pipe], [], [], 0 if has_ended else POLL_INTERVAL)[0]:
             # One read is enough to drain the pipe, because it asks for more than a pipe can buffer.
-            if not (more := os.read(pipe.fileno(), LONGEST_INPUT)):
+            if not (more := os.read(pipe.fileno(), MAX_INPUT_BYTES)):
                 break
             output += more
         if has_ended:

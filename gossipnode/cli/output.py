@@ -19,7 +19,7 @@ from gossipnode.cli.exit_codes import ExitCode, Failure
 if TYPE_CHECKING:
     from rich.table import Table
 
-LONGEST_INPUT: Final = 4 * 1_048_576
+MAX_INPUT_BYTES: Final = 4 * 1_048_576
 """The maximum size in bytes of a value from standard input, or a reply from `--exec`.
 
 This is well above the node's limit for a value, to allow for JSON escapes and indentation.
@@ -30,9 +30,9 @@ MAX_ROWS: Final = 1_000
 """The maximum number of rows in a table. Longer results are printed as plain lines, because a table
 has to measure every row before it can print the first.
 """
-CELL: Final = 256
+MAX_CELL_LENGTH: Final = 256
 """Tables truncate their last column to this many characters. `--json` prints all of it."""
-NARROW: Final = 40
+MIN_WRAP_WIDTH: Final = 40
 """The minimum terminal width at which a two-column table wraps its cells. On narrower terminals,
 a table that doesn't fit is printed with each cell on its own line.
 """
@@ -45,7 +45,7 @@ Row = tuple[str, ...]
 
 def read_input() -> str:
     """Return standard input as a string. Raises `Failure` if it is too large or isn't UTF-8."""
-    return decoded(sys.stdin.buffer.read(LONGEST_INPUT + 1), "The input")
+    return decoded(sys.stdin.buffer.read(MAX_INPUT_BYTES + 1), "The input")
 
 
 def warn_of_dash(value: str | None) -> None:
@@ -63,7 +63,7 @@ def warn_of_dash(value: str | None) -> None:
 
 def decoded(read: bytes, source: str) -> str:
     """Decode bytes from a pipe. Raises `Failure` if they are too long or aren't UTF-8."""
-    if len(read) > LONGEST_INPUT:
+    if len(read) > MAX_INPUT_BYTES:
         line = f"{source} is too large for a value, which can have up to 128 KiB. Send less data."
         raise Failure(line, ExitCode.USAGE)
     try:
@@ -186,9 +186,10 @@ def show(headings: Row, rows: Iterable[Row]) -> None:
         first = list(islice(left, MAX_ROWS + 1))
         if len(first) <= MAX_ROWS:
             _draw(headings, [(*map(visible, row[:-1]), _cut(row[-1])) for row in first])
-            if any(len(row[-1]) > CELL for row in first):
+            if any(len(row[-1]) > MAX_CELL_LENGTH for row in first):
                 print_stderr(
-                    f"Values are truncated to {CELL} characters. Add --json to see them in full."
+                    f"Values are truncated to {MAX_CELL_LENGTH} characters. Add --json to see them"
+                    " in full."
                 )
             return
         _print_lines(first)
@@ -201,7 +202,7 @@ def _print_lines(rows: Iterable[Row]) -> None:
 
 
 def _cut(text: str) -> str:
-    return in_line(text if len(text) <= CELL else f"{text[:CELL]}…")
+    return in_line(text if len(text) <= MAX_CELL_LENGTH else f"{text[:MAX_CELL_LENGTH]}…")
 
 
 def _draw(headings: Row, rows: list[Row]) -> None:
@@ -213,7 +214,7 @@ def _draw(headings: Row, rows: list[Row]) -> None:
     room = console.width - GAP * (len(widths) - 1)
     if sum(widths) <= room:
         console.print(_table(headings, rows, widths))
-    elif len(widths) == 2 and console.width >= NARROW:
+    elif len(widths) == 2 and console.width >= MIN_WRAP_WIDTH:
         # Each column gets up to half of the width, plus any space that the other doesn't need.
         first = min(widths[0], max(room // 2, room - widths[1]))
         console.print(_table(headings, rows, [first, room - first]))

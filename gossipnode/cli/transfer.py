@@ -49,7 +49,7 @@ FEW: Final = 100
 """To find out which of an import's keys exist, look up each one if there are at most this many.
 Listing their common prefix could return a million other keys.
 """
-_LONGEST_TTL: Final = 3_155_760_000
+_MAX_TTL: Final = 3_155_760_000
 """The longest TTL that a node accepts, in seconds (100 years)."""
 _UNCHECKED: Final = "this import may delete keys or skip edited values without a warning"
 
@@ -82,7 +82,7 @@ def _export(client: Client, file: str, prefix: str) -> str:
     """
     why, export = None, Export(prefix)
     try:
-        lines = _begun(client._export(export))  # noqa: SLF001  # only this command needs the header
+        lines = _prefetched(client._export(export))  # noqa: SLF001  # only this command needs the header
     except Unavailable as refusal:
         if refusal.retry_after is not None:
             # The node throttled the request. Retrying as a partial export would wrongly report that
@@ -90,7 +90,7 @@ def _export(client: Client, file: str, prefix: str) -> str:
             raise
         # The node may have refused because it is missing keys, so ask for the keys that it has. If
         # there was a different cause, this request fails too.
-        lines, why = _begun(client.export(prefix, partial=True)), refusal
+        lines, why = _prefetched(client.export(prefix, partial=True)), refusal
     if why and would_replace(file):
         raise Unavailable(not_replaced(file, str(why).removesuffix(".")))
     progress, count = Progress("exported"), 0
@@ -112,7 +112,7 @@ def _export(client: Client, file: str, prefix: str) -> str:
     return f"exported {count:,} entries"
 
 
-def _begun(lines: Iterator[bytes]) -> Iterator[bytes]:
+def _prefetched(lines: Iterator[bytes]) -> Iterator[bytes]:
     """Fetch the first line now so that request errors are raised early. Return all the lines."""
     return chain([next(lines)], lines)
 
@@ -151,7 +151,7 @@ def _review_merge(client: Client, plan: ImportPlan) -> None:
     A node may accept a merge although we can't read its data, so that causes only a warning.
     """
     try:
-        for entry, held in _with_held(client, plan):
+        for entry, held in _with_existing(client, plan):
             plan.compare(entry, held)
     except ClientError as error:
         # If the merge would fail too, for example because of a wrong token, report only that error.
@@ -246,7 +246,7 @@ def _compare_versions(client: Client, plan: ImportPlan) -> str | None:
     whose entry isn't validly signed by its owner, or None if there is no such key.
     """
     forged, wall = None, int(time.time() * 1_000)
-    for entry, held in _with_held(client, plan):
+    for entry, held in _with_existing(client, plan):
         plan.compare(entry, held)
         if forged is None and is_forged(entry, held, wall):
             forged = entry.key
@@ -254,7 +254,7 @@ def _compare_versions(client: Client, plan: ImportPlan) -> str | None:
     return forged or next(unsigned, None)
 
 
-def _with_held(client: Client, plan: ImportPlan) -> Iterator[tuple[Entry, Entry]]:
+def _with_existing(client: Client, plan: ImportPlan) -> Iterator[tuple[Entry, Entry]]:
     """Yield the plan's entry and the node's entry for each key that both of them have."""
     limits, stale = Limits(), None
     few = len(plan.spool) <= FEW
@@ -387,7 +387,7 @@ class _Sender:
         for entry in self._plan.spool:
             ttl = None
             if entry.expires_at is not None:
-                ttl = min(entry.expires_at / 1_000 - time.time(), _LONGEST_TTL)
+                ttl = min(entry.expires_at / 1_000 - time.time(), _MAX_TTL)
             if ttl is None or ttl > 0:
                 yield Write(entry.key, entry.data, ttl=ttl, if_version=if_version)
             else:

@@ -21,9 +21,9 @@ from gossipnode.cli.output import as_json, as_text, print_stderr, tab_line, tag_
 if TYPE_CHECKING:
     from gossipnode.client import Change, Client, Member
 
-LONGEST_QUIET: Final = 3_600.0
+MAX_DEBOUNCE: Final = 3_600.0
 """The maximum `--debounce`, in seconds. A greater number was probably meant as milliseconds."""
-LONGEST_BURST: Final = 10
+MAX_DEBOUNCE_FACTOR: Final = 10
 """The longest that continuous changes can delay a report, as a multiple of `--debounce`."""
 MAX_BURST_ITEMS: Final = 100_000
 """The maximum number of changes that `--debounce` groups together. At this limit, the watch pauses,
@@ -31,9 +31,9 @@ and catches up later.
 """
 FIRST_DELAY: Final = 1.0
 """Seconds before a failed `--exec` program is retried, with `--current` and `--debounce`. The delay
-doubles with each consecutive failure, up to `LONGEST_DELAY`.
+doubles with each consecutive failure, up to `MAX_DELAY`.
 """
-LONGEST_DELAY: Final = 60.0
+MAX_DELAY: Final = 60.0
 
 T = TypeVar("T")
 
@@ -50,7 +50,8 @@ class Debouncer(Generic[T]):
     def __init__(self, subject: Callable[[T], str], quiet: float, *, held: bool = False) -> None:
         """Create a debouncer that yields a group of items once none arrive for `quiet` seconds.
 
-        A group is yielded sooner if it is full, or has waited `LONGEST_BURST` times that long.
+        A group is yielded sooner if it is full, or has waited `MAX_DEBOUNCE_FACTOR` times that
+        long.
 
         If `held` is true, the first group waits for a call to `release`, or until it is full.
         """
@@ -125,7 +126,7 @@ class Debouncer(Generic[T]):
             return math.inf
         if not self._burst:
             return self._due - time.monotonic()
-        end = min(self._last + self._quiet, self._first + LONGEST_BURST * self._quiet)
+        end = min(self._last + self._quiet, self._first + MAX_DEBOUNCE_FACTOR * self._quiet)
         return end - time.monotonic()
 
     def _gather(self, items: Iterable[T]) -> None:
@@ -193,9 +194,9 @@ def watch(
     """Print changes as they happen, or run a program for each change."""
     if members and (prefix or exact):
         raise Failure("--members can't be combined with a PREFIX or --exact.", ExitCode.USAGE)
-    if debounce is not None and not 0 < debounce <= LONGEST_QUIET:
+    if debounce is not None and not 0 < debounce <= MAX_DEBOUNCE:
         raise Failure(
-            f"--debounce must be greater than 0 and at most {LONGEST_QUIET:g} seconds, but it is"
+            f"--debounce must be greater than 0 and at most {MAX_DEBOUNCE:g} seconds, but it is"
             f" {debounce:g}.",
             ExitCode.USAGE,
         )
@@ -233,7 +234,7 @@ def watch(
             elif renders and not once:
                 print_stderr(f"Retrying the --exec program in {delay:g} s.")
                 bursts.repeat(burst, delay)
-                delay = min(2 * delay, LONGEST_DELAY)
+                delay = min(2 * delay, MAX_DELAY)
             return status
 
         follow(bursts.of(reports), deliver_burst, once=once)

@@ -14,7 +14,7 @@ from typing import Any, Final, TypeVar
 
 from gossipnode.client.errors import BadRequest
 
-LONGEST_TIMEOUT: Final = 2_000_000.0
+MAX_TIMEOUT: Final = 2_000_000.0
 """The longest timeout that sockets support on every platform, in seconds. It is about 23 days."""
 _NOT_TEXT: Final = (bool, bytes, bytearray, list, tuple, AbstractSet, Mapping, Iterator)
 """The types for which `str()` doesn't return the text that the caller means."""
@@ -94,7 +94,7 @@ def checked_timeout(timeout: object) -> float:
             f"timeout is {timeout!r}, so every request would time out immediately."
             " Pass a positive number of seconds."
         )
-    return min(seconds, LONGEST_TIMEOUT)
+    return min(seconds, MAX_TIMEOUT)
 
 
 def allows_retry(retries: Any, used: int) -> bool:

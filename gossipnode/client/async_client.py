@@ -16,7 +16,7 @@ from gossipnode.client.connections import AsyncConnections
 from gossipnode.client.errors import ClientError
 from gossipnode.client.failover import INHERITED, NodeSelector, PerProcess, Probe
 from gossipnode.client.guarded_iterator import GuardedIterator
-from gossipnode.client.listen import WAIT, MessageReader, QueryStream, Subscriber
+from gossipnode.client.listen import DEFAULT_WAIT, MessageReader, QueryStream, Subscriber
 from gossipnode.client.models import (
     Change,
     Condition,
@@ -438,7 +438,7 @@ class AsyncClient:
         await self._call(messages.reply(message, value, self._urls))
 
     async def ask(
-        self, topic: str, value: object, *, to: str | None = None, wait: float = WAIT
+        self, topic: str, value: object, *, to: str | None = None, wait: float = DEFAULT_WAIT
     ) -> AsyncStream[Message]:
         """Send a query, which is a message that expects replies, and receive the replies.
 

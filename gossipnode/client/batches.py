@@ -29,13 +29,13 @@ from gossipnode.client.errors import (
 )
 from gossipnode.client.models import Change, Copies, Write
 from gossipnode.client.responses import CHECK_URL, STALE, fields, not_caught_up, require_route
-from gossipnode.client.sse import LONGEST
+from gossipnode.client.sse import MAX_TEXT_SIZE
 
-KEYS: Final = 1_000
+MAX_KEYS: Final = 1_000
 """The maximum number of keys in a batch."""
-BYTES: Final = 1_048_576
+MAX_BATCH_BYTES: Final = 1_048_576
 """The maximum size of a batch's request body, in bytes."""
-_MAX_ITEM_BYTES: Final = BYTES - len(b'{"entries":[],"copies":999999999}')
+_MAX_ITEM_BYTES: Final = MAX_BATCH_BYTES - len(b'{"entries":[],"copies":999999999}')
 
 Item = TypeVar("Item", Write, bytes)
 
@@ -70,7 +70,7 @@ def in_batches(items: Iterable[Item]) -> Iterator[list[Item]]:
     size = 0
     for item in items:
         key, length = _measure(item)
-        if found and (len(found) == KEYS or size + length > _MAX_ITEM_BYTES or key in keys):
+        if found and (len(found) == MAX_KEYS or size + length > _MAX_ITEM_BYTES or key in keys):
             yield found
             found, keys, size = [], set(), 0
         found.append(item)
@@ -196,7 +196,7 @@ class PrefixDeletion:
         else:
             self._next_page = result.next
             self._listed += [Write(entry.key, delete=True) for entry in result.entries()]
-        if self._listed and (self._next_page is None or len(self._listed) >= KEYS):
+        if self._listed and (self._next_page is None or len(self._listed) >= MAX_KEYS):
             self.in_flight = next(in_batches(self._listed))
             self.call = batch(self.in_flight, self._copies)
         else:
@@ -236,7 +236,7 @@ class Export:
     def lines(self, received: bytes) -> list[bytes]:
         """Add a chunk of the response, and return the lines that it completes, with line breaks."""
         *lines, self._rest = (self._rest + received).split(b"\n")
-        if len(self._rest) > LONGEST:
+        if len(self._rest) > MAX_TEXT_SIZE:
             error = UnexpectedAnswer("The export has a line that is too long to be a valid entry.")
             raise with_hint(error, CHECK_URL)
         if lines and not self.has_begun:
@@ -308,10 +308,10 @@ def _write_text(write: Write) -> bytes:
 def _body(name: bytes, items: Sequence[bytes], copies: Copies | None) -> bytes:
     option = b',"copies":%b' % json_text(copies) if copies_option(copies) else b""
     body = b'{"%b":[%b]%b}' % (name, b",".join(item.strip() for item in items), option)
-    if len(items) > KEYS or len(body) > BYTES:
+    if len(items) > MAX_KEYS or len(body) > MAX_BATCH_BYTES:
         raise BadRequest(
-            f"A batch can have at most {KEYS:,} keys and {BYTES:,} bytes, but this one has"
-            f" {len(items):,} keys and {len(body):,} bytes. Split it with in_batches()."
+            f"A batch can have at most {MAX_KEYS:,} keys and {MAX_BATCH_BYTES:,} bytes, but this"
+            f" one has {len(items):,} keys and {len(body):,} bytes. Split it with in_batches()."
         )
     return body
 

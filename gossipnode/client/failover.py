@@ -33,17 +33,17 @@ SILENT_INTERVAL: Final = 10.0
 """The seconds between probes of a node whose last probe timed out. Each such probe can block the
 caller for `PROBE_TIMEOUT`, which is a tenth of this interval.
 """
-PROBES: Final = 3
+MAX_PROBES: Final = 3
 """The maximum number of consecutive probes, so that many unresponsive nodes can't stall a call."""
 HOLD_DOWN: Final = 5.0
 """How many seconds the first URL's node must be healthy before the client switches back to it from
 another healthy node. The time doubles if the node stays healthy for that long and then fails again.
 """
-LONGEST_HOLD_DOWN: Final = 60.0
+MAX_HOLD_DOWN: Final = 60.0
 """The upper limit, in seconds, for the doubling of `HOLD_DOWN`. If a node stays healthy for twice
 this long, the wait before switching back to it is reset to `HOLD_DOWN`.
 """
-REPLICATION: Final = 1.0
+REPLICATION_DELAY: Final = 1.0
 """How many seconds the client waits after a write before reads switch from a healthy node back to
 the first URL. This gives the write time to replicate to that URL's node.
 """
@@ -75,10 +75,10 @@ class _NodeHealth:
 
     def mark_unhealthy(self, now: float) -> None:
         healthy_for = now - self.healthy_since
-        if healthy_for > 2 * LONGEST_HOLD_DOWN or not self.hold_down:
+        if healthy_for > 2 * MAX_HOLD_DOWN or not self.hold_down:
             self.hold_down = HOLD_DOWN
         elif self.seen_at - self.healthy_since >= self.hold_down:
-            self.hold_down = min(2 * self.hold_down, LONGEST_HOLD_DOWN)
+            self.hold_down = min(2 * self.hold_down, MAX_HOLD_DOWN)
         self.healthy_since = math.inf
 
 
@@ -157,7 +157,7 @@ class NodeSelector:
 
         Send each one before requesting the next. `better()` uses the results.
         """
-        for _ in range(PROBES):
+        for _ in range(MAX_PROBES):
             now = self.clock()
             others = self._alternatives(node, listing=listing)
             other = min(others, key=lambda each: self._health[each].next_probe, default=None)
@@ -194,10 +194,10 @@ class NodeSelector:
         """Change the preferred node, to leave a stale node or to return to the first URL."""
         current, now = self._health[self._preferred], self.clock()
         # Each write postpones the return to the first URL, so continuous writes would prevent it
-        # forever. Once the first URL has been healthy for `LONGEST_HOLD_DOWN`, send the next write
+        # forever. Once the first URL has been healthy for `MAX_HOLD_DOWN`, send the next write
         # there anyway.
-        is_overdue = not is_read and now - self._health[FIRST].healthy_since > LONGEST_HOLD_DOWN
-        if current.is_stale() or is_overdue or now - self._written_at >= REPLICATION:
+        is_overdue = not is_read and now - self._health[FIRST].healthy_since > MAX_HOLD_DOWN
+        if current.is_stale() or is_overdue or now - self._written_at >= REPLICATION_DELAY:
             self._preferred = self.better(self._preferred)
 
     def _probe(self, node: int) -> "Probe":

@@ -42,7 +42,7 @@ from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent, expecte
 from gossipnode.client.transport_errors import to_client_error
 from gossipnode.client.watch import HEARTBEAT, IDLE_TIMEOUT, BacklogEstimator, log_move
 
-WAIT: Final = 5.0
+DEFAULT_WAIT: Final = 5.0
 """The default number of seconds for which a query waits for replies."""
 SHORT_IDLE_TIMEOUT: Final = 3.0 * HEARTBEAT
 """The seconds of silence after which a listener with several URLs switches nodes. This is longer

@@ -68,9 +68,9 @@ streams and health checks. With many more, httpx's connection pool becomes very 
 """
 FIRST_DELAY: Final = 0.1
 """The longest backoff before the first retry, in seconds. It doubles for each further retry, up to
-`LONGEST_DELAY`.
+`MAX_DELAY`.
 """
-LONGEST_DELAY: Final = 5.0
+MAX_DELAY: Final = 5.0
 """The maximum delay between retries in seconds, which is about how long a node takes to restart. A
 rate limit's `Retry-After` header can make a delay longer.
 """
@@ -301,7 +301,7 @@ class Attempts:
             raise refusal
         self._rounds += 1
         self._only, self._count, self._errors = self._node, 1, {}
-        return min(refusal.retry_after, LONGEST_DELAY)
+        return min(refusal.retry_after, MAX_DELAY)
 
 
 def combine_errors(errors: Sequence[ClientError]) -> ClientError:
@@ -326,7 +326,7 @@ def combine_errors(errors: Sequence[ClientError]) -> ClientError:
 
 def backoff(failed: int) -> float:
     """Return the delay after `failed` failures, with jitter to spread out clients' retries."""
-    longest = min(FIRST_DELAY * 2.0 ** min(failed - 1, 10), LONGEST_DELAY)
+    longest = min(FIRST_DELAY * 2.0 ** min(failed - 1, 10), MAX_DELAY)
     return longest * random.uniform(0.5, 1.0)  # noqa: S311  # no secret
 
 

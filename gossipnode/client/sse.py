@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple, Self, TypeVar, cast
 from gossipnode.client.errors import UnexpectedAnswer
 from gossipnode.client.guarded_iterator import GuardedIterator
 
-LONGEST: Final = 1_048_576
+MAX_TEXT_SIZE: Final = 1_048_576
 """The maximum number of bytes to buffer for an unfinished line or event. A value can be 128 KiB,
 or six times that if every byte is escaped.
 """
@@ -63,7 +63,7 @@ class EventReader:
                 self._add(line)
             elif event := self._finished():
                 yield event
-        if max(len(self._rest), len(self._data)) > LONGEST:
+        if max(len(self._rest), len(self._data)) > MAX_TEXT_SIZE:
             raise UnexpectedAnswer(f"The server sent an event of more than 1 MiB. {_CHECK_URL}")
 
     def _lines(self, received: bytes) -> list[bytes]:

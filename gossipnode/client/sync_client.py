@@ -15,7 +15,7 @@ from gossipnode.client.arguments import as_float, checked_timeout
 from gossipnode.client.connections import Connections
 from gossipnode.client.errors import ClientError
 from gossipnode.client.failover import INHERITED, NodeSelector, PerProcess, Probe
-from gossipnode.client.listen import WAIT, MessageReader, QueryStream, Subscriber
+from gossipnode.client.listen import DEFAULT_WAIT, MessageReader, QueryStream, Subscriber
 from gossipnode.client.models import (
     Change,
     Condition,
@@ -828,7 +828,7 @@ class Client:
         self._call(messages.reply(message, value, self._urls))
 
     def ask(
-        self, topic: str, value: object, *, to: str | None = None, wait: float = WAIT
+        self, topic: str, value: object, *, to: str | None = None, wait: float = DEFAULT_WAIT
     ) -> Stream[Message]:
         """Send a query, which is a message that expects replies, and receive the replies.
 

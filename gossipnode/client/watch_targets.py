@@ -14,7 +14,7 @@ However, a node may really have lost changes, for example after a restore from a
 discarded a tombstone. Lag can't explain why a node no longer has a version that it served earlier.
 So for each key, the watch remembers which nodes have served the latest version, and calls them the
 "witnesses" of that version. Nodes are identified by URL, so a replacement node at the same URL is
-still a witness. If the current node is a witness, and keeps returning older data for `SETTLE`
+still a witness. If the current node is a witness, and keeps returning older data for `SETTLE_TIME`
 seconds without a `Gossip-Stale` header, the watch reports the older data as a change.
 
 If the current node has older data but isn't a witness, it may just be lagging, so the watch also
@@ -48,7 +48,7 @@ from gossipnode.client.sse import ServerSentEvent
 
 MAX_DELETES: Final = 100_000
 """The number of deletes that a watch remembers, which equals a node's limit of old tombstones."""
-SETTLE: Final = 30.0
+SETTLE_TIME: Final = 30.0
 """How many seconds a node must keep returning outdated data before the watch concludes that the
 node has lost changes. A healthy node that is just lagging catches up much sooner.
 """
@@ -117,8 +117,8 @@ class SeenVersions:
     def distrust(self, node: int) -> None:
         """Record that a node has failed or sent a stale response.
 
-        The node must then be healthy for `SETTLE` seconds before the watch accepts older data from
-        it.
+        The node must then be healthy for `SETTLE_TIME` seconds before the watch accepts older data
+        from it.
         """
         self._unmarked_since.pop(node, None)
 
@@ -212,12 +212,12 @@ class SeenVersions:
         """Record that the node whose keys we are listing doesn't have a key's latest version.
 
         Return whether that version counts as lost. It does if the node once served the version, and
-        has now been healthy but without the version for `SETTLE` seconds.
+        has now been healthy but without the version for `SETTLE_TIME` seconds.
         """
         node, seen = self._reading_node, self._seen(key)
         since = max(self._dispute(node, key), self._unmarked_since.get(node, math.inf))
         is_witness = seen is not None and bool(seen.witnesses >> node & 1)
-        return is_witness and self._reading_began - since >= SETTLE
+        return is_witness and self._reading_began - since >= SETTLE_TIME
 
     def _record(self, change: Change) -> bool:
         """Remember a change; return whether it is new."""

@@ -13,7 +13,9 @@ def value(host: Host, key: str) -> bytes | None:
 
 def denied(host: Host, keys: Iterable[str]) -> list[str]:
     """The keys for which this node answers 404."""
-    return [key for key in keys if value(host, key) is None and not host.node.unsure(key)]
+    return [
+        key for key in keys if value(host, key) is None and not host.node.why_key_may_exist(key)
+    ]
 
 
 def reasons(host: Host) -> tuple[str, ...]:

@@ -6,10 +6,10 @@ import pytest
 from msgspec.structs import replace
 
 from gossip.core.effects import NoticeKind
-from gossip.core.replica.bootstrap import LONGEST_SEARCH
+from gossip.core.replica.bootstrap import MAX_SEARCH_TIME
 from gossip.core.replica.catch_up import CATCH_UP_TIMEOUT, COMPARE_TIMEOUT
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.sync_status import ESTABLISHED, SyncStatus
+from gossip.core.replica.sync_status import ESTABLISHED_AFTER, SyncStatus
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.host import EPOCH, Host
@@ -60,7 +60,7 @@ def test_initial_sync_resumes_after_restart() -> None:
     cluster.kill("n001")
     cluster.partition(["n001"], reset=True)
     cluster.restart("n001")
-    cluster.run(2 * LONGEST_SEARCH)
+    cluster.run(2 * MAX_SEARCH_TIME)
     assert new.node.catching_up
     cluster.heal()
     never_denies(cluster, new)
@@ -111,7 +111,7 @@ def test_node_that_bootstrapped_in_partition_keeps_writes_and_catches_up(skew: i
     new.skew = skew
     cluster.partition(["n001"], reset=True)
     new.start()
-    cluster.wait_for(lambda: not new.node.catching_up, within=LONGEST_SEARCH + 1)
+    cluster.wait_for(lambda: not new.node.catching_up, within=MAX_SEARCH_TIME + 1)
     new.write("own", b"1")
     cluster.run(3_600)
     cluster.heal()
@@ -137,7 +137,7 @@ def small_cluster(age: float) -> Cluster:
 
 
 def test_joining_node_with_more_data_does_not_make_established_nodes_unready() -> None:
-    cluster = small_cluster(age=ESTABLISHED + 10)
+    cluster = small_cluster(age=ESTABLISHED_AFTER + 10)
     cluster.hosts["n003"].start()
     for _ in range(400):
         cluster.run(0.05)
@@ -160,7 +160,7 @@ def test_cluster_stuck_in_initial_sync_from_dead_node_recovers_when_one_node_res
     cluster.heal()
     cluster.run(CATCH_UP_TIMEOUT + 20)
     assert len(cluster.links()) == 3
-    assert [host.node.unready for host in cluster.up] == ["behind"] * 3
+    assert [host.node.readiness_problem for host in cluster.up] == ["behind"] * 3
     cluster.kill("n001")
     cluster.restart("n001")
     cluster.wait_for(lambda: all(host.node.ready for host in cluster.up), within=80, every=1)
@@ -230,11 +230,15 @@ def test_stalled_initial_sync_keeps_node_unready_and_blocks_bootstrap() -> None:
     cluster.wait_for(lambda: any(new.node.entries()), within=5)
     cluster.kill("n000", dark=True)
     cluster.run(3 * CATCH_UP_TIMEOUT)
-    assert (new.node.unready, new.node.stale, new.node.caught_up) == ("behind", "behind", False)
+    assert (new.node.readiness_problem, new.node.stale, new.node.caught_up) == (
+        "behind",
+        "behind",
+        False,
+    )
     last.config = replace(last.config, bootstrap=(url_of("n001"),))
     last.start()
     cluster.run(40)
-    assert last.node.unready == "provisional"
+    assert last.node.readiness_problem == "provisional"
 
 
 def restarted_after_writes(size: int = 2) -> tuple[Cluster, Host]:
@@ -254,7 +258,7 @@ def test_restarted_node_serves_reads_but_is_unready_until_synced() -> None:
     cluster, host = restarted_after_writes()
     cluster.wait_for(lambda: not host.node.starting, within=2)
     node = host.node
-    assert (node.unready, node.stale, node.unsure(), node.caught_up) == (
+    assert (node.readiness_problem, node.stale, node.why_key_may_exist(), node.caught_up) == (
         "starting",
         None,
         None,

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.client_rules import CATCH_UP_WITHIN
+from gossip.core.client_rules import SYNC_WAIT_TIMEOUT
 from gossip.core.effects import NoticeKind
 from gossip.core.events import KeyWrite, WriteRequested
 from gossip.core.node import Node
@@ -122,7 +122,7 @@ def joining(latency: float) -> Cluster:
 def test_delete_waits_until_new_node_has_caught_up() -> None:
     cluster = joining(latency=0.05)
     cluster.write("n001", "key", None)
-    cluster.run(CATCH_UP_WITHIN)
+    cluster.run(SYNC_WAIT_TIMEOUT)
     assert [(each.refused, each.not_found) for each in responses(cluster)] == 2 * [(None, False)]
     assert cluster.visible("key", None)
 
@@ -134,7 +134,7 @@ def test_delete_is_refused_if_node_does_not_catch_up_in_time() -> None:
     cluster.run(30.0)
     response = responses(cluster)[-1]
     assert response.refused == "behind"
-    assert response.at - sent == pytest.approx(CATCH_UP_WITHIN, abs=0.05)
+    assert response.at - sent == pytest.approx(SYNC_WAIT_TIMEOUT, abs=0.05)
     assert cluster.visible("key", b"1")
 
 

@@ -33,7 +33,7 @@ def test_node_turned_away_at_connection_limit_syncs_without_reporting_keys_missi
 
     def all_have_it():
         nodes = [host.node for host in cluster.up]
-        assert all(node.get("key") or node.unsure("key") for node in nodes)
+        assert all(node.get("key") or node.why_key_may_exist("key") for node in nodes)
         return all(node.ready for node in nodes)
 
     for name in rest:
@@ -56,7 +56,7 @@ def test_node_referred_to_unreachable_members_retries_instead_of_bootstrapping()
     node = cluster.hosts[last].node
 
     def has_it():
-        assert node.get("key") or node.unsure("key")
+        assert node.get("key") or node.why_key_may_exist("key")
         return node.ready
 
     assert cluster.wait_for(has_it, within=20, every=0.1) > 2

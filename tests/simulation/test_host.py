@@ -14,7 +14,7 @@ from gossip.sim.conditions import Conditions
 from gossip.sim.history import WatchNotified
 from gossip.sim.host import EPOCH, Host
 from gossip.sim.invariants import InvariantBroken
-from gossip.sim.process import SETTLE_WITHIN
+from gossip.sim.process import SETTLE_TIMEOUT
 from gossip.sim.world import World
 
 
@@ -43,7 +43,7 @@ class Script:
     def get(self, key: str) -> Entry | None:
         return self.held.get(key)
 
-    def unsure(self, key: str | None = None) -> str | None:
+    def why_key_may_exist(self, key: str | None = None) -> str | None:
         return None
 
     def entries(self) -> Iterator[Entry]:
@@ -288,7 +288,7 @@ def test_stop_is_requested_only_after_handover_finishes() -> None:
     assert a.given[-1] == events.StopRequested()
 
 
-@pytest.mark.parametrize(("answered", "delay"), [(True, 0.1), (False, SETTLE_WITHIN)])
+@pytest.mark.parametrize(("answered", "delay"), [(True, 0.1), (False, SETTLE_TIMEOUT)])
 def test_stop_waits_briefly_for_pending_write_before_handover(answered: bool, delay: float) -> None:
     stage = Stage()
     script = stage.start(stage.a)

@@ -3,7 +3,7 @@
 import pytest
 
 from gossip.core.events import ForgetRequested
-from gossip.core.members.timeouts import LEAST_SEARCH
+from gossip.core.members.timeouts import MIN_SEARCH_TIME
 from gossip.sim.cluster import Cluster, url_of
 from tests.support.marks import mostly_full
 
@@ -194,7 +194,7 @@ def test_lost_member_expires_even_if_survivor_restarts_every_two_days(saw_it: bo
     named = []
     for _ in range(3):
         cycle(cluster, "n001")
-        cluster.run(LEAST_SEARCH + 30)
+        cluster.run(MIN_SEARCH_TIME + 30)
         named.append(lost(cluster, "n001"))
         cluster.kill("n001")
         pass_time(cluster, 2 * DAY)

@@ -4,8 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from gossip.core.replica.conditions import Absent
-from gossip.core.replica.convergence import LONG
-from gossip.core.replica.entries import MOST_AHEAD, Entry
+from gossip.core.replica.convergence import WARN_AFTER
+from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
@@ -54,7 +54,7 @@ def uneven(size: int = 2) -> Cluster:
 def test_node_stops_syncing_at_150_percent_of_quota_and_resumes_after_deletes() -> None:
     cluster = uneven()
     small = cluster.hosts["n001"]
-    cluster.run(2 * LONG)
+    cluster.run(2 * WARN_AFTER)
     lacking = denied(small, KEYS)
     assert (len(lacking), words(small)) == (15, ["quota", "differs"])
     assert words(cluster.up[0]) == ["differs"]
@@ -110,10 +110,10 @@ def test_default_quota_is_raised_only_once_to_fit_data_from_before_upgrade() -> 
 
 def test_health_reports_lasting_data_mismatch_between_nodes_despite_ongoing_writes() -> None:
     cluster = Cluster(1, 2)
-    cluster.hosts["n000"].disk.upsert(Entry("refused", EPOCH + 2 * MOST_AHEAD, None))
+    cluster.hosts["n000"].disk.upsert(Entry("refused", EPOCH + 2 * MAX_VERSION_LEAD, None))
     cluster.start(apart=5.0)
-    for second in range(int(LONG) + 20):
-        assert second > LONG - 10 or words(cluster.up[1]) == []
+    for second in range(int(WARN_AFTER) + 20):
+        assert second > WARN_AFTER - 10 or words(cluster.up[1]) == []
         write_all(cluster, "n000", [f"key {second}"], b"1")
     assert words(cluster.up[1]) == ["differs"]
 
@@ -121,7 +121,7 @@ def test_health_reports_lasting_data_mismatch_between_nodes_despite_ongoing_writ
 def test_continuous_writes_cause_no_health_warning_that_data_differs_between_nodes() -> None:
     cluster = Cluster(1, 3, conditions=Conditions(latency=0.2))
     cluster.start(apart=5.0)
-    for step in range(int(LONG * 15)):
+    for step in range(int(WARN_AFTER * 15)):
         cluster.write(f"n00{step % 3}", f"key {step % 50}", b"%d" % step)
         cluster.run(0.1)
     assert [words(host) for host in cluster.up] == [[]] * 3
@@ -168,7 +168,7 @@ def test_new_node_with_too_small_quota_never_becomes_ready(founds: bool) -> None
 
 def test_synced_node_stays_ready_when_quota_is_exceeded() -> None:
     cluster = uneven()
-    cluster.run(LONG)
+    cluster.run(WARN_AFTER)
     node = cluster.hosts["n001"].node
     assert (node.ready, node.caught_up, node.stale) == (True, True, "behind")
 
@@ -200,4 +200,8 @@ def test_recently_joined_node_at_its_quota_stays_ready_when_peer_has_far_more_da
     small = cluster.hosts["n001"].node
     for _ in range(20):
         cluster.run(0.5)
-        assert (small.ready, small.stale, small.unsure("absent")) == (True, "behind", None)
+        assert (small.ready, small.stale, small.why_key_may_exist("absent")) == (
+            True,
+            "behind",
+            None,
+        )

@@ -47,7 +47,7 @@ def test_same_seed_produces_same_trace() -> None:
 class Hasty(Node):
     """A faulty node that always claims to have all the data."""
 
-    def unsure(self, key: str | None = None) -> str | None:
+    def why_key_may_exist(self, key: str | None = None) -> str | None:
         return None
 
     @property

@@ -21,7 +21,7 @@ from gossip.services.cluster import mark
 
 Handler: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]
 
-FRESH: Final = 2.0
+MAX_FRESH_AGE: Final = 2.0
 """The threshold in seconds for the `Age` header.
 
 A web process adds the header to reads once it has been out of contact with the node for this long.
@@ -185,9 +185,9 @@ async def _deliverable(request: HttpRequest, response: StreamingHttpResponse) ->
 def _add_age(response: HttpResponseBase) -> None:
     """Add an `Age` header (RFC 9111, 5.1) if this process has lost contact with the node.
 
-    The value is the number of seconds without contact. No header is added for up to `FRESH`
+    The value is the number of seconds without contact. No header is added for up to `MAX_FRESH_AGE`
     seconds.
     """
     age = services.stale_for()
-    if age > FRESH:
+    if age > MAX_FRESH_AGE:
         response.headers["Age"] = str(int(age))

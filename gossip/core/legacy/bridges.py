@@ -1,9 +1,9 @@
 """Tracks the *bridges* of each legacy node: the native nodes that are connected to it.
 
-Each native node lists short hashes of its legacy peers' IDs (up to `MOST_LEGACY`) in its member
-descriptor. The bridges of a legacy node therefore know each other, and can agree on which of them
-forwards what without exchanging more messages. It takes a moment for the others to learn of a new
-bridge. Until they do, the legacy node may receive duplicates, but nothing is lost.
+Each native node lists short hashes of its legacy peers' IDs (up to `MAX_LEGACY_PEERS`) in its
+member descriptor. The bridges of a legacy node therefore know each other, and can agree on which of
+them forwards what without exchanging more messages. It takes a moment for the others to learn of a
+new bridge. Until they do, the legacy node may receive duplicates, but nothing is lost.
 """
 
 from collections.abc import Iterator
@@ -13,7 +13,7 @@ import msgspec
 
 from gossip.core.context import Context
 from gossip.core.members.member_table import MemberTable
-from gossip.core.members.record import LEGACY_DIGITS, MOST_LEGACY, PeerRecord
+from gossip.core.members.record import LEGACY_DIGITS, MAX_LEGACY_PEERS, PeerRecord
 
 
 def digest(node_id: str) -> str:
@@ -22,7 +22,7 @@ def digest(node_id: str) -> str:
 
 
 def _listed(record: PeerRecord) -> Iterator[str]:
-    text = record.legacy[: MOST_LEGACY * LEGACY_DIGITS]
+    text = record.legacy[: MAX_LEGACY_PEERS * LEGACY_DIGITS]
     return (text[start : start + LEGACY_DIGITS] for start in range(0, len(text), LEGACY_DIGITS))
 
 
@@ -49,7 +49,7 @@ class Bridges:
         """
         context = self._context
         ours = sorted(digest(link.peer or "") for link in context.links.legacy())
-        if (listed := "".join(ours[:MOST_LEGACY])) != context.me.legacy:
+        if (listed := "".join(ours[:MAX_LEGACY_PEERS])) != context.me.legacy:
             context.me = msgspec.structs.replace(context.me, legacy=listed)
             self._table.own.renew()
         self.others = {}

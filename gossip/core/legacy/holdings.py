@@ -28,7 +28,7 @@ _TOMBSTONE_ALLOWANCE = 0.25
 
 The fraction is small because it adds to the memory that a legacy node needs.
 """
-_CLEARED = 10_000
+_CLEAR_BATCH_SIZE = 10_000
 """The number of keys that `_clear` processes before it yields to other work.
 
 One such chunk takes a few milliseconds.
@@ -146,7 +146,7 @@ class Holdings:
                 masks[key] &= ~bit
                 if not self._masks.get(key):
                     self._count_tombstone(key, 0)
-            if count % _CLEARED == 0:
+            if count % _CLEAR_BATCH_SIZE == 0:
                 yield
         if masks is self._masks:
             self._used &= ~bit

@@ -77,7 +77,7 @@ class Claims:
 
         Also start to check whether that member is alive. Return True if the `join` is on hold.
         """
-        member = self._living(record.node_id)
+        member = self._live_native(record.node_id)
         if member is None or (link.dialed is not None and link.dialed == member.url):
             # There is no ID conflict. Either no active gossipnode member has this ID, or the legacy
             # node answers at that member's address, and so has replaced the member.
@@ -90,7 +90,7 @@ class Claims:
                 self._dials.dial_member(member)
         return True
 
-    def _living(self, node_id: str) -> Member | None:
+    def _live_native(self, node_id: str) -> Member | None:
         member = self._table.get(node_id)
         return (
             member if member and member.record.native and member.status is Status.ACTIVE else None
@@ -107,7 +107,7 @@ class Claims:
             responded = any(link.native and link.received > claim.since for link in links)
             if claim.link.closing or claim.link.peer is not None:
                 del self._waiting[claim.link.id]
-            elif self._living(claim.record.node_id) is None:
+            elif self._live_native(claim.record.node_id) is None:
                 yield self._waiting.pop(claim.link.id)
             elif responded or now - claim.since >= CLAIM_TIMEOUT:
                 self._refuse(claim.link)
@@ -115,7 +115,7 @@ class Claims:
     def revoke(self) -> None:
         """Disconnect each legacy node that has the same ID as a live gossipnode member."""
         for link in self._context.links:
-            member = self._living(link.peer or "") if link.joined and not link.native else None
+            member = self._live_native(link.peer or "") if link.joined and not link.native else None
             if member is not None and member.verdict is Verdict.ALIVE:
                 self._refuse(link)
 

@@ -29,24 +29,24 @@ from gossip.core.errors import EntryFault
 from gossip.core.legacy.bridges import Bridges, digest
 from gossip.core.legacy.state_sync import LegacyStates
 from gossip.core.links import Link
-from gossip.core.members.record import MOST_LEGACY, PeerRecord
+from gossip.core.members.record import MAX_LEGACY_PEERS, PeerRecord
 from gossip.core.replica import canonical_json
 from gossip.core.replica.broadcast import Broadcaster
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
 from gossip.core.wire.messages import Heartbeat
 
-RECENT = 10_000
+MAX_RECENT_ITEMS = 10_000
 """The most recent updates, up to this many, are kept in case the node that relays them fails."""
 
-COPIES = 3
+MAX_RELAYS = 3
 """Up to this many nodes relay the same heartbeat to a legacy node.
 
 One is not enough, because the legacy sender may not send its heartbeat to every relaying node.
 """
-MOST_BYTES = 8_192
+MAX_JSON_BYTES = 8_192
 """The size in bytes of the largest heartbeat that is forwarded. An unsigned one has about 300."""
-MOST_A_SECOND = 10
+MAX_PER_SECOND = 10
 """The maximum number of heartbeats to forward per second from one legacy peer. A legacy node
 normally sends one every ten seconds.
 """
@@ -78,7 +78,7 @@ class UpdateRelay:
         self._alone = _Senders(frozenset([me]), me)
         self._senders: dict[str, _Senders] = {}
         """Maps each legacy peer's ID to the gossipnode nodes that are connected to that peer."""
-        self._recent: deque[tuple[float, str]] = deque(maxlen=RECENT)
+        self._recent: deque[tuple[float, str]] = deque(maxlen=MAX_RECENT_ITEMS)
         """The monotonic time and the key of each recently received update.
 
         We resend these updates if the node that should have relayed them to a legacy peer fails.
@@ -163,7 +163,7 @@ class HeartbeatRelay:
         """Forward the heartbeat of `sender`, which came on this link with a `ttl` above 0."""
         context = self._context
         self._taken[source.peer] += 1
-        most = MOST_LEGACY if source.native else MOST_A_SECOND
+        most = MAX_LEGACY_PEERS if source.native else MAX_PER_SECOND
         # Never forward a heartbeat that has our ID as its sender. The next gossipnode node would
         # treat it as ours, and use its timestamp as the time on our clock.
         forged = sender == context.config.node_id
@@ -176,7 +176,7 @@ class HeartbeatRelay:
             legacy = [
                 link for link in legacy if self._sends(receivers, self._bridges.of(link.peer or ""))
             ]
-            self._send(self._further(receivers), frame)
+            self._send(self._next_relays(receivers), frame)
         elif sender in self.named:
             # First send a peer list that introduces the heartbeat's sender, because legacy nodes
             # ignore heartbeats from unknown nodes. Those that know the sender ignore the list.
@@ -191,7 +191,7 @@ class HeartbeatRelay:
         It must be short, valid JSON, without an address or deep nesting that could crash a legacy
         node.
         """
-        if beat.bad_address or len(frame) > MOST_BYTES:
+        if beat.bad_address or len(frame) > MAX_JSON_BYTES:
             return False
         try:
             canonical_json.normalise(frame, self._context.config.limits)
@@ -212,12 +212,13 @@ class HeartbeatRelay:
         """Return whether this node should relay a heartbeat to a particular legacy node.
 
         A node is a candidate if it received the heartbeat (`receivers`) and is connected to the
-        destination (`bridges`). The `COPIES` candidates with the smallest IDs relay the heartbeat.
+        destination (`bridges`). The `MAX_RELAYS` candidates with the smallest IDs relay the
+        heartbeat.
         """
         able = sorted(each.node_id for each in bridges if each.node_id in receivers)
-        return self._context.config.node_id in able[:COPIES]
+        return self._context.config.node_id in able[:MAX_RELAYS]
 
-    def _further(self, receivers: set[str]) -> list[Link]:
+    def _next_relays(self, receivers: set[str]) -> list[Link]:
         """Return the links to the gossipnode peers that should relay a legacy node's heartbeat.
 
         `receivers` are the gossipnode nodes that got the heartbeat directly. Some legacy nodes may
@@ -225,7 +226,7 @@ class HeartbeatRelay:
         is connected to that node.
         """
         links = self._context.links
-        if self._context.config.node_id not in sorted(receivers)[:COPIES]:
+        if self._context.config.node_id not in sorted(receivers)[:MAX_RELAYS]:
             return []
         ours = {digest(link.peer or "") for link in links.legacy()}
         chosen = set()

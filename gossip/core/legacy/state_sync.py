@@ -42,7 +42,7 @@ from gossip.core.wire import addresses, fields
 from gossip.core.wire.decoding import peer_record
 from gossip.core.wire.encoding import encode_entry
 from gossip.core.wire.fields import MALFORMED, WireRecord
-from gossip.core.wire.json_split import elements, entry_of, read_apart
+from gossip.core.wire.json_split import elements, entry_of, split_off_data
 from gossip.core.wire.messages import Entries
 
 TURN = 12
@@ -51,7 +51,7 @@ TURN = 12
 Polling is needed because legacy nodes take minutes to gossip a few keys, but each poll downloads
 all of their data.
 """
-LARGE = 1_048_576
+LARGE_BYTES = 1_048_576
 """A legacy node is polled less often if its response is larger than this many bytes."""
 LONG_TURN = 48
 """The length in seconds of a turn to poll a legacy node with large data. This replaces `TURN`.
@@ -61,7 +61,7 @@ interval, a change is normally still downloaded within a minute.
 """
 JOIN_TIMEOUT = 1.0
 """How many seconds to wait for a peer's `join` before requesting its identity over HTTP."""
-ROUND = 20
+MAX_ROUND_ENTRIES = 20
 """The maximum number of entries to resend to a legacy node in each gossip round. More would
 increase idle traffic.
 """
@@ -111,7 +111,7 @@ class LegacySnapshot(msgspec.Struct, frozen=True):
 def decode_state(response: Fetched, limits: Limits) -> LegacySnapshot:
     """Decode the response to `GET /gossip/state`. Raises `ResponseFault`."""
     try:
-        found, data = read_apart(_decode_state_response, _body(response), 2)
+        found, data = split_off_data(_decode_state_response, _body(response), 2)
     except MALFORMED:
         found, data = _StateResponse(_State()), None
     state, entries = found.state, bytes(data or found.state.data)
@@ -159,8 +159,8 @@ class _Peer(msgspec.Struct):
     read: int = -1
     """The number of updates that the peer had applied when we last downloaded its data."""
     large: bool = False
-    """Whether the peer's data exceeded `LARGE` bytes at our last download. If that download failed,
-    we assume that the peer has as much data as we do.
+    """Whether the peer's data exceeded `LARGE_BYTES` bytes at our last download. If that download
+    failed, we assume that the peer has as much data as we do.
     """
     failure: str = ""
     """Why we couldn't download the peer's data, or an empty string."""
@@ -279,14 +279,14 @@ class LegacyStates:
     def round(self, link: Link) -> None:
         """Run one gossip round with a legacy peer, to deliver updates that it may have missed.
 
-        Send the latest update, unless an earlier round did, and up to `ROUND` entries. Successive
-        rounds cycle through all our data.
+        Send the latest update, unless an earlier round did, and up to `MAX_ROUND_ENTRIES` entries.
+        Successive rounds cycle through all our data.
         """
         peer = self._peers.get(link.peer or "")
         if peer is None or link.blocked_since is not None:
             return
         self._gossip_latest(link, peer)
-        page = self.page(link.peer or "", peer.entries, ROUND, ROUND_BYTES)
+        page = self.page(link.peer or "", peer.entries, MAX_ROUND_ENTRIES, ROUND_BYTES)
         if page is None:
             peer.entries, peer.new = self._broadcaster.state.entries(), False
         else:
@@ -413,7 +413,7 @@ class LegacyStates:
     def _read(self, link: Link, peer: _Peer, event: Fetched) -> Entries:
         peer.large = (
             self._broadcaster.state.size if event.body is None else len(event.body)
-        ) > LARGE
+        ) > LARGE_BYTES
         state = decode_state(event, self._context.config.limits)
         # Accept `unknown-node` too. A legacy node that obtained its ID while running still reports
         # the old ID in this response until it restarts.

@@ -25,7 +25,7 @@ from gossip.core.members.record import NodeKey, PeerRecord, is_signed
 from gossip.core.wire.ciphers import Cipher, Ciphers, KeyPair
 from gossip.core.wire.messages import Greeting, Proof
 
-SECRET = 32
+SECRET_BYTES = 32
 """The length of a cluster key, in bytes."""
 DIALER, ACCEPTOR = b"dialer", b"acceptor"
 _LABEL = b"gossipnode admission 1"

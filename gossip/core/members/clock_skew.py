@@ -33,7 +33,7 @@ _WINDOW = 60_000
 
 Clock drift is negligible over this period.
 """
-_MOST_READINGS = 16
+_MAX_READINGS = 16
 """The maximum number of samples of a peer's clock to keep per connection."""
 _JOIN_DELAY = 15_000
 """How many milliseconds a peer's `join` may have waited before this node receives it.
@@ -213,7 +213,7 @@ def _filtered(timing: LinkTiming, sent: int, now: int) -> int:
         kept[-1].followed_at = now
         if sent < kept[-1].sent:
             kept.clear()
-    while kept and (kept[-1].offset <= new.offset or len(kept) >= _MOST_READINGS):
+    while kept and (kept[-1].offset <= new.offset or len(kept) >= _MAX_READINGS):
         kept.pop()
     kept.append(new)
     # Discard expired samples of the peer's clock. Samples don't expire while the connection is

@@ -25,7 +25,7 @@ import msgspec
 from gossip.core.bounded import BoundedDict
 from gossip.core.context import Context
 from gossip.core.effects import Dial, ForgetPeer, Notice, NoticeKind
-from gossip.core.links import SETTLED
+from gossip.core.links import SETTLED_AGE
 from gossip.core.members.dial_failures import (
     ABSENT,
     OURSELVES,
@@ -37,7 +37,7 @@ from gossip.core.members.member import Member
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.record import PeerRecord
 from gossip.core.members.redirects import Redirects
-from gossip.core.members.timeouts import LEAST_SEARCH
+from gossip.core.members.timeouts import MIN_SEARCH_TIME
 from gossip.core.wire import addresses
 
 MAX_BACKOFF = 300.0
@@ -173,7 +173,7 @@ class DialScheduler:
     def _is_paused(self, url: str) -> bool:
         return self._context.now.monotonic < self.own_urls.get(url, (0, -inf))[1]
 
-    def led_back(self, url: str) -> None:
+    def back_off_from_self(self, url: str) -> None:
         """Back off from a URL that led back to this node. It may lead to a member later."""
         times, _ = self.own_urls.get(url, (0, -inf))
         wait = backoff(self._config.dial_backoff_max, times, MAX_BACKOFF)
@@ -235,7 +235,7 @@ class DialScheduler:
         """Connect to the bootstrap peers, and to the members stored before the restart."""
         for url in self._config.bootstrap:
             self._add(url, AddressSource.BOOTSTRAP, loopback=True)
-        self._forget_at = self._context.now.monotonic + LEAST_SEARCH
+        self._forget_at = self._context.now.monotonic + MIN_SEARCH_TIME
         for peer in sorted(peers, key=lambda peer: -peer.last_seen):
             kind = AddressSource.STORED
             if self._table.is_overdue(peer):
@@ -402,11 +402,11 @@ class DialScheduler:
         """Start the connection attempts that are due, and drop addresses that we no longer need.
 
         Most addresses from before the restart are dropped once any peer has been connected for
-        `SETTLED` seconds. The addresses of long-lost members (`_overdue`) are instead dropped
-        `LEAST_SEARCH` seconds after startup, or later if any address is still untried.
+        `SETTLED_AGE` seconds. The addresses of long-lost members (`_overdue`) are instead dropped
+        `MIN_SEARCH_TIME` seconds after startup, or later if any address is still untried.
         """
         links = self._links.best()
-        if links and self._context.now.monotonic - links[0].opened >= SETTLED:
+        if links and self._context.now.monotonic - links[0].opened >= SETTLED_AGE:
             self._drop(AddressSource.STORED)
         if self._overdue and self._context.now.monotonic >= self._forget_at and not self.untried():
             self._forget_overdue()
@@ -451,8 +451,8 @@ class DialScheduler:
     def _without_peers(self, urls: Iterable[str]) -> list[str]:
         peers = filter(None, (self._table.get(link.peer or "") for link in self._links.best()))
         public = (self._config.gossip_endpoint, *(peer.record.gossip_endpoint for peer in peers))
-        linked = {addresses.node_place(url) for url in public if url is not None}
-        return [url for url in urls if addresses.node_place(url) not in linked]
+        linked = {addresses.normalize_node_url(url) for url in public if url is not None}
+        return [url for url in urls if addresses.normalize_node_url(url) not in linked]
 
     def failing_bootstrap(self) -> list[tuple[str, DialTarget]]:
         """The bootstrap URLs whose last dial failed, each with its results."""

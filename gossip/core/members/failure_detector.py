@@ -62,7 +62,7 @@ PERIOD_TIMER = "probe"
 MAX_HELPERS = 18
 """The maximum number of peers to ask for help with an indirect probe. Each helper costs about five
 frames, and too many would delay other acks in a busy cluster."""
-_RESENT = 0.19
+_RESEND_DELAY = 0.19
 """An extra delay, in seconds, that suggests a lost packet. It is just below TCP's minimum
 retransmission timeout."""
 LOSSY_FACTOR = 3
@@ -233,7 +233,7 @@ class FailureDetector:
     def _on_timer(self) -> None:
         """Begin the next probe if a period has passed, and handle the expired ones."""
         now = self._context.now.monotonic
-        if now - self._due > _RESENT / 4:
+        if now - self._due > _RESEND_DELAY / 4:
             self._lagged_at = now
         late = now - self._due > self.timeout / 2
         if late:
@@ -359,7 +359,7 @@ class FailureDetector:
         # `fastest` starts at 0, so on a high-latency connection the first ack looks like packet
         # loss too. We accept that false alarm: if we waited for a second ack, a new full mesh would
         # need a minute to notice real loss.
-        if took > timing.fastest + _RESENT and now - self._lagged_at > LOSSY_FOR:
+        if took > timing.fastest + _RESEND_DELAY and now - self._lagged_at > LOSSY_FOR:
             timing.resent_at = now
         timing.fastest = min(timing.fastest or took, took)
 
@@ -377,7 +377,7 @@ class FailureDetector:
                 # delay therefore doesn't indicate packet loss.
                 probe.excused = True
             self._on_success(node_id, probe)
-        elif self._is_excused(node_id, probe):
+        elif self._ack_may_be_delayed(node_id, probe):
             probe.excused, probe.deadline = True, self._context.now.monotonic + self.timeout
         elif probe.helpers is None:
             self._probe_indirectly(node_id, probe)
@@ -412,7 +412,7 @@ class FailureDetector:
                 member, "it doesn't respond to pings", maybe_partitioned=maybe_partitioned
             )
 
-    def _is_excused(self, node_id: str, probe: _Probe) -> bool:
+    def _ack_may_be_delayed(self, node_id: str, probe: _Probe) -> bool:
         """Return True if a large frame or a congested connection may be delaying the ack."""
         links, waited = self._links.to(node_id), self._context.now.monotonic - probe.sent_at
         busy = any(self._slow_links.is_busy(link, probe.sent_at) for link in links)

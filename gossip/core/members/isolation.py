@@ -42,7 +42,7 @@ class Isolation:
         if self.isolated and self._table.active() and not self.unheard():
             self.isolated = False
 
-    def hears_nobody(self) -> bool:
+    def all_peers_silent(self) -> bool:
         """Return True if every peer is marked as silent, and no frame has arrived for a while."""
         config = self._context.config
         patience = _ISOLATION_PERIODS * config.probe_interval

@@ -137,7 +137,7 @@ class JoinHandler:
             self.introduce(link)
         self.introduced(link, join.record, new)
         if link.dialed is None and self._is_crowded(link):
-            self._refer(link)
+            self._send_elsewhere(link)
         self._finish(link, node_id, join.roots)
 
     def _is_crowded(self, link: Link) -> bool:
@@ -150,7 +150,7 @@ class JoinHandler:
         peers = (self._table.get(each.peer or "") for each in links if each is not link)
         return sum(peer is not None and peer.url is not None for peer in peers) >= CROWDED_DEGREE
 
-    def _refer(self, link: Link) -> None:
+    def _send_elsewhere(self, link: Link) -> None:
         """Send a joining node up to 12 random members to connect to instead, and disconnect it."""
         context, rows = self._context, self._table.broadcaster
         ids = [it.record.node_id for it in self._table.native() if it.url]

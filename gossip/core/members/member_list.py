@@ -107,12 +107,12 @@ class MemberList:
         """Return True if this node appears to be on the minority side of a network partition.
 
         That is the case if at least half of the cluster has recently become suspected or lost, or
-        if `_is_stranded` is true. A node without connections is in the minority if any member is
+        if `_is_cut_off` is true. A node without connections is in the minority if any member is
         suspected or lost.
         """
         if not self._context.links.best():
             return self.any_silent()
-        if self._is_stranded():
+        if self._is_cut_off():
             return True
         if len(self._lately) <= len(self.active()):
             return False
@@ -146,7 +146,7 @@ class MemberList:
             if earlier.native and (silent := self._lately.get(earlier.node_id))
         )
 
-    def _is_stranded(self) -> bool:
+    def _is_cut_off(self) -> bool:
         """Return True if this node appears to be cut off from a large cluster.
 
         The usual test is whether half of the members are unreachable, but in a large cluster it

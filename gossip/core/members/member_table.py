@@ -60,9 +60,9 @@ from gossip.core.members.row_delta import from_delta, to_delta
 from gossip.core.members.sizes import CROWDED_DEGREE, SPARSE_DEGREE
 from gossip.core.members.tags import OwnTags
 from gossip.core.members.unlisted import UnlistedRows
-from gossip.core.members.witnesses import MOST_UNWITNESSED, doubt_about
+from gossip.core.members.witnesses import MAX_UNWITNESSED_CHECKS, suspicion_reason
 from gossip.core.replica.broadcast import Broadcaster
-from gossip.core.replica.entries import MOST_AHEAD, Entry
+from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
 from gossip.core.wire import addresses
 
 _SLICE_ROWS = 50
@@ -70,7 +70,7 @@ _SLICE_ROWS = 50
 
 Merging is slow, because each row may need a signature check.
 """
-_LATE = 2.0
+_LATE_REPORT_AGE = 2.0
 """The age, in seconds, from which an incoming report of a member's failure counts as late.
 
 The member then gets extra time to refute the report. Reports normally arrive much sooner.
@@ -78,8 +78,8 @@ The member then gets extra time to refute the report. Reports normally arrive mu
 _BACKDATED = 3.0
 """How many seconds to backdate a suspicion that could be caused by a network partition.
 
-Receivers give a member extra time to refute a suspicion that is at least `_LATE` seconds old. This
-value is a second longer, in case their clocks are behind.
+Receivers give a member extra time to refute a suspicion that is at least `_LATE_REPORT_AGE` seconds
+old. This value is a second longer, in case their clocks are behind.
 """
 _HEARSAY_WAIT = 10.0
 """How many seconds a member stays active after we suspect it, if only other nodes can reach it.
@@ -90,13 +90,13 @@ connection or an anti-entropy round.
 We also move the suspicion's timestamp this far into the past. Other nodes then wait too, because
 they keep a member active for as long as the suspicion appears to have been in transit.
 """
-_MOST_TRUST = 15.0
+_MAX_TRUST_TIME = 15.0
 """The longest grace period, in seconds, after a late report that a member is suspected or dead.
 
-A report is late if it arrives at least `_LATE` seconds after its timestamp, for example after a
-network partition. We keep the member active for as long as the report took to arrive, up to this
-limit, so that it can announce that it is alive. By default, the limit equals three anti-entropy
-rounds.
+A report is late if it arrives at least `_LATE_REPORT_AGE` seconds after its timestamp, for example
+after a network partition. We keep the member active for as long as the report took to arrive, up to
+this limit, so that it can announce that it is alive. By default, the limit equals three
+anti-entropy rounds.
 """
 _HOUR = 3_600_000
 """How often to store a legacy node's `last_seen` time, in milliseconds."""
@@ -155,7 +155,7 @@ class MemberTable(MemberList):
             # cache, including any padding that a peer added.
             raise EntryFault("record")
         entry, record = read_row(from_delta(text, self.broadcaster.state))
-        if record.incarnation > self._context.now.wall + MOST_AHEAD:
+        if record.incarnation > self._context.now.wall + MAX_VERSION_LEAD:
             # Incarnations start from the wall clock, so reject one that is impossibly far ahead.
             # The member must always be able to publish a higher one to refute a suspicion.
             raise EntryFault("record")
@@ -208,14 +208,14 @@ class MemberTable(MemberList):
         """Give an active member time to refute a late report that it is suspected or dead.
 
         The refutation travels the same paths as the report, so allow as much time as the report
-        took to arrive, up to `_MOST_TRUST`.
+        took to arrive, up to `_MAX_TRUST_TIME`.
         """
         now, wall = self._context.now
         age = (wall - row.timestamp) / 1000
-        if age < _LATE or member.status is not Status.ACTIVE or not member.record.native:
+        if age < _LATE_REPORT_AGE or member.status is not Status.ACTIVE or not member.record.native:
             member.end_trust()
         else:
-            member.trust(now + min(age, _MOST_TRUST))
+            member.trust(now + min(age, _MAX_TRUST_TIME))
 
     def _unlist(self, row: Entry) -> None:
         self.unlisted[row.key], self.touched[row.key] = row, None
@@ -323,12 +323,12 @@ class MemberTable(MemberList):
         that long.
 
         A member that is known to be alive but `unreachable` from here is suspected only if
-        `doubt_about` returns a reason.
+        `suspicion_reason` returns a reason.
 
         Set `proven` if the member's process is known to be gone, to skip `suspicion_timeout`. Set
         `maybe_partitioned` if a network partition could also explain the silence.
         """
-        if member.unreachable and not doubt_about(self._context, member):
+        if member.unreachable and not suspicion_reason(self._context, member):
             # Other nodes can reach this member, so our failure to connect doesn't mean that it has
             # failed. Reset its `suspicion_timeout` countdown, so that the member still gets the
             # full timeout if it really fails later.
@@ -339,8 +339,8 @@ class MemberTable(MemberList):
             self.index(member.record.node_id)
             return
         member.mark_silent()
-        alone = self.isolation.hears_nobody()
-        if member.unreachable or (maybe_partitioned and self._is_hearsay(member)):
+        alone = self.isolation.all_peers_silent()
+        if member.unreachable or (maybe_partitioned and self._is_known_indirectly(member)):
             self._accuse(member, why, backdated=_HEARSAY_WAIT, wait=True)
         else:
             member.end_trust()
@@ -348,7 +348,7 @@ class MemberTable(MemberList):
         if alone:
             self.isolation.begin()
 
-    def _is_hearsay(self, member: Member) -> bool:
+    def _is_known_indirectly(self, member: Member) -> bool:
         """Return True if we depend on other nodes to learn whether this member is alive.
 
         In a partial mesh, return False for a member with a usable URL. We may be able to reach that
@@ -359,7 +359,7 @@ class MemberTable(MemberList):
         # Also return True for a former peer behind NAT whose monitoring node (its witness) is gone,
         # so that it gets extra time to refute a suspicion. That isn't needed if the operator set
         # `suspicion_timeout`, which already gives the member time to choose a new witness.
-        unwitnessed = not member.url and member.unwitnessed >= MOST_UNWITNESSED
+        unwitnessed = not member.url and member.unwitnessed >= MAX_UNWITNESSED_CHECKS
         return unwitnessed and not self._config.suspicion_timeout_is_set
 
     def _accuse(self, member: Member, why: str, *, backdated: float, wait: bool = False) -> None:
@@ -371,10 +371,10 @@ class MemberTable(MemberList):
         """
         # If our clock is behind, calculate the expiry from the peers' time. Otherwise they could
         # discard the suspicion as expired, and the member would never learn that it has to refute
-        # it. Cap that time at `MOST_AHEAD` past our clock, so that the expiry stays valid whatever
-        # the peers report.
+        # it. Cap that time at `MAX_VERSION_LEAD` past our clock, so that the expiry stays valid
+        # whatever the peers report.
         wall = self._context.now.wall
-        begin = min(max(wall, self.clocks.peer_median()), wall + MOST_AHEAD)
+        begin = min(max(wall, self.clocks.peer_median()), wall + MAX_VERSION_LEAD)
         ends = self.verdicts.end_of_suspicion(begin)
         over = member.record.left is not None or member.verdict > Verdict.SUSPECTED
         if over or (member.until is not None and member.until <= ends):

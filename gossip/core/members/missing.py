@@ -13,12 +13,12 @@ search for the member too, the row survives our next restart, and an operator ca
 on all nodes at once.
 
 The search lasts for `lost_for`, measured by the monotonic clock. If a wrong wall clock makes our
-row expire early, we publish it again. If the verdict is still unpublished after `LEAST_SEARCH`, we
-store it locally, so that the countdown continues after another restart. Time for which this node
+row expire early, we publish it again. If the verdict is still unpublished after `MIN_SEARCH_TIME`,
+we store it locally, so that the countdown continues after another restart. Time for which this node
 was off before the search began doesn't count.
 
 A stored member whose `lost_for` has already run out is *overdue*. It isn't listed, but
-`DialScheduler` tries to connect to it for `LEAST_SEARCH` before it is forgotten.
+`DialScheduler` tries to connect to it for `MIN_SEARCH_TIME` before it is forgotten.
 """
 
 from itertools import islice
@@ -29,14 +29,14 @@ import msgspec
 from gossip.core.context import Context
 from gossip.core.effects import ForgetPeer
 from gossip.core.events import LinkId
-from gossip.core.links import SETTLED, Link
+from gossip.core.links import SETTLED_AGE, Link
 from gossip.core.members.member import Status, Verdict, read_stored, row_version, verdict_of
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.record import PeerRecord
-from gossip.core.members.timeouts import LEAST_SEARCH
+from gossip.core.members.timeouts import MIN_SEARCH_TIME
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import framed
-from gossip.core.wire.messages import MOST_MISSED, MissingList, MissingRequest
+from gossip.core.wire.messages import MAX_MISSING_IDS, MissingList, MissingRequest
 
 REQUEST_DELAY = 3.0
 """How many seconds after a connection opens we ask the peer about missing members.
@@ -86,7 +86,7 @@ class MissingMembers:
         """
         context = self._context
         self._ends = context.now.monotonic + context.config.lost_for
-        self._store_at = context.now.monotonic + LEAST_SEARCH
+        self._store_at = context.now.monotonic + MIN_SEARCH_TIME
         for peer in peers:
             node_id = peer.node_id
             if node_id == context.config.node_id or self._table.get(node_id) is not None:
@@ -167,7 +167,7 @@ class MissingMembers:
     def _send_requests(self) -> None:
         context, now = self._context, self._context.now.monotonic
         missed = (node_id for node_id, missing in self._missing.items() if not missing.published)
-        ids = tuple(islice(missed, MOST_MISSED))
+        ids = tuple(islice(missed, MAX_MISSING_IDS))
         links = context.links.native() if ids else []
         self._request_at = {
             link.id: self._request_at.get(link.id, link.opened + REQUEST_DELAY) for link in links
@@ -190,7 +190,7 @@ class MissingMembers:
         """Use a peer's response to forget missing members, or schedule publishing them as dead."""
         peer = self._table.get(link.peer or "")
         is_former = peer is not None and (link.peer, peer.record.node_key) in self._former_peers
-        due = self._context.now.monotonic + SETTLED
+        due = self._context.now.monotonic + SETTLED_AGE
         for node_id in (*response.missed, *response.unknown):
             missing = self._missing.get(node_id)
             if missing is None or missing.published:

@@ -25,22 +25,22 @@ from math import ceil, inf
 
 from gossip.core.bounded import BoundedDict
 from gossip.core.context import CloseCode, Context
-from gossip.core.links import SETTLED, Link
+from gossip.core.links import SETTLED_AGE, Link
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.dial_scheduler import DialScheduler
 from gossip.core.members.member import Member, Status
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.sizes import PACED_FROM, SLACK, SPARSE_DEGREE
 from gossip.core.wire.encoding import framed
-from gossip.core.wire.messages import MOST_LINKS, LinkList, LinkRequest
+from gossip.core.wire.messages import MAX_LISTED_LINKS, LinkList, LinkRequest
 
-_DIALS = 2
+_MAX_DIALS = 2
 """The maximum number of concurrent connection attempts while completing a large full mesh. It
 applies once the node has about a dozen connections."""
 _SILENT_PERIODS = 1.5
 """How many probe periods without any frame make a node in a partial mesh look for other peers. This
 is sooner than the default of three periods after which a node considers itself isolated."""
-_SAMPLE = 100
+_SAMPLE_SIZE = 100
 """The size of the random sample from which we choose members to connect to. It is larger than a
 full mesh, so small clusters aren't sampled."""
 SHUFFLE_INTERVAL = 30.0
@@ -92,8 +92,8 @@ class Overlay:
 
     def _candidates(self, members: Collection[Member]) -> list[Member]:
         """Return the members that we may connect to. A large collection is sampled first."""
-        if len(members) > _SAMPLE:
-            members = self._context.rng.sample(list(members), _SAMPLE)
+        if len(members) > _SAMPLE_SIZE:
+            members = self._context.rng.sample(list(members), _SAMPLE_SIZE)
         return list(filter(self._dials.may_dial, members))
 
     def _wanted(self) -> Iterator[tuple[Collection[Member], float]]:
@@ -104,7 +104,7 @@ class Overlay:
                 # Limit concurrent attempts. Thousands of simultaneous handshakes in a new cluster
                 # would make probes time out.
                 missing = SPARSE_DEGREE - len(self._links.native())
-                deficit = min(deficit, max(missing, _DIALS) - len(self._dials))
+                deficit = min(deficit, max(missing, _MAX_DIALS) - len(self._dials))
             yield [each for each in self._candidates(table.native()) if not each.failures], deficit
         silence = context.now.monotonic - table.heard_at
         overdue = silence - _SILENT_PERIODS * context.config.probe_interval
@@ -158,7 +158,7 @@ class Overlay:
             # disconnected from a bootstrap peer, it might have to wait for GOSSIP_FOUND_AFTER
             # before it could start a new cluster.
             return []
-        before = self._context.now.monotonic - SETTLED
+        before = self._context.now.monotonic - SETTLED_AGE
         hidden = self._context.config.gossip_endpoint is None
         settled = [
             link
@@ -226,8 +226,10 @@ class Topology:
             self._context.send(links, framed(LinkRequest()))
 
     def on_request(self, link: Link) -> None:
-        """Send a peer the IDs of up to `MOST_LINKS` non-legacy nodes that we are connected to."""
-        ours = tuple(other.peer for other in self._links.native()[:MOST_LINKS] if other.peer)
+        """Send a peer the IDs of up to `MAX_LISTED_LINKS` non-legacy nodes that we are connected
+        to.
+        """
+        ours = tuple(other.peer for other in self._links.native()[:MAX_LISTED_LINKS] if other.peer)
         self._context.send([link], framed(LinkList(ours)))
 
     def on_response(self, link: Link, links: tuple[str, ...]) -> None:

@@ -8,11 +8,11 @@ to time, so that members without a connection to us are checked too.
 from collections.abc import Iterator
 
 from gossip.core.abbreviation import abbreviate
-from gossip.core.context import MOST_PATIENCE, CloseCode, Context
+from gossip.core.context import MAX_TIMEOUT_FACTOR, CloseCode, Context
 from gossip.core.effects import NoticeKind
 from gossip.core.events import DialFailed
 from gossip.core.health import Problem, Report
-from gossip.core.links import SETTLED, Link
+from gossip.core.links import SETTLED_AGE, Link
 from gossip.core.members import dial_failures
 from gossip.core.members.dial_failures import CLOSE_REASONS, OURSELVES, UNPROVEN, explain_failure
 from gossip.core.members.dial_scheduler import MAX_BACKOFF, DialScheduler, backoff
@@ -23,7 +23,7 @@ from gossip.core.members.overlay import UNREACHABLE_INTERVAL
 REDIAL_JITTER = 0.05
 """The maximum random delay before reconnecting, in seconds.
 
-The maximum doubles for each consecutive connection that breaks within `SETTLED` seconds, up to
+The maximum doubles for each consecutive connection that breaks within `SETTLED_AGE` seconds, up to
 `dial_backoff_max`.
 """
 RECONNECT_TIMEOUT = 6.0
@@ -125,7 +125,7 @@ class Reconnector:
             # packet may have been lost. Allow more retries if our own process recently stalled,
             # because we may have missed the response.
             stalled = self._context.now.monotonic - self._context.stalled_at < RECONNECT_TIMEOUT
-            if not refused and member.failures < (MOST_PATIENCE if stalled else 2):
+            if not refused and member.failures < (MAX_TIMEOUT_FACTOR if stalled else 2):
                 self._dials.again(node_id, 0.0)
                 continue
             if not self._is_between_keys(member):
@@ -230,7 +230,7 @@ class Reconnector:
             member.failures = 0
             member.mark_alive(self._context.now.monotonic)
             return
-        soon = self._context.now.monotonic - link.opened < SETTLED
+        soon = self._context.now.monotonic - link.opened < SETTLED_AGE
         member.failures = member.failures + 1 if soon else 0
         spread = backoff(REDIAL_JITTER, member.failures, self._config.dial_backoff_max)
         wait = self._context.rng.uniform(0, spread)
@@ -270,7 +270,7 @@ class Reconnector:
         # A cluster's first node connects to its own public URL on purpose (see `checks_own_url`).
         if url not in self._dials.own_urls and url != self._config.gossip_endpoint:
             self._context.notice(NoticeKind.OWN_URL, url, explain_failure(url, OURSELVES))
-        self._dials.led_back(url)
+        self._dials.back_off_from_self(url)
         # The URL may also lead to other nodes, as with a load balancer. If we know no active
         # members, record the attempt as failed, so that the URL is retried soon.
         if self._table.active():

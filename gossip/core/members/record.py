@@ -37,12 +37,12 @@ Every change of a tag adds a record, so the caches fill up with outdated ones. T
 the members of a large cluster and the `Limits.gone` rows that `UnlistedRows.absent` reads in one
 pass. Otherwise, each such pass would verify all their signatures again.
 """
-SIGNATURE = 88
+SIGNATURE_LENGTH = 88
 """The length of the Base64 signature that precedes a record, in characters."""
-LEGACY_DIGITS, MOST_LEGACY = 8, 64
+LEGACY_DIGITS, MAX_LEGACY_PEERS = 8, 64
 """The size limits of `PeerRecord.legacy`, which lists a node's legacy peers as short hashes.
 
-Each hash has `LEGACY_DIGITS` hexadecimal digits, and there are at most `MOST_LEGACY` hashes.
+Each hash has `LEGACY_DIGITS` hexadecimal digits, and there are at most `MAX_LEGACY_PEERS` hashes.
 """
 _LIMITS = Limits()
 
@@ -84,7 +84,7 @@ class PeerRecord(
     never modify it."""
     legacy: str = ""
     """Short hashes of the IDs of the legacy nodes that this node is connected to, joined into one
-    string. It lists at most `MOST_LEGACY` (64) nodes (see `gossip.core.legacy.bridges`)."""
+    string. It lists at most `MAX_LEGACY_PEERS` (64) nodes (see `gossip.core.legacy.bridges`)."""
     witness: str = ""
     """For a node that accepts no connections, the ID of a peer that monitors it (see
     `witnesses`)."""
@@ -170,12 +170,12 @@ def unseal(sealed: str) -> PeerRecord:
     Verification is slow, so the result is cached. The same record arrives from many peers, and
     again with every verdict.
     """
-    text = sealed[SIGNATURE:].encode()
+    text = sealed[SIGNATURE_LENGTH:].encode()
     if len(text) > _LIMITS.record:
         raise EntryFault("record")
     try:
         record = msgspec.json.decode(text, type=PeerRecord)
-        signature = b64decode(sealed[:SIGNATURE], validate=True)
+        signature = b64decode(sealed[:SIGNATURE_LENGTH], validate=True)
     except MALFORMED:
         raise EntryFault("record") from None
     if not (is_signed(text, signature, record.node_key) and _is_valid(record)):

@@ -23,7 +23,7 @@ A new node tries each bootstrap URL several times in this period, so a peer that
 repeats its redirect in time. A redirect from a node that has vanished expires, and therefore can't
 block a new cluster for ever.
 """
-_MOST_REDIRECTS: Final = 100
+_MAX_REDIRECTS: Final = 100
 
 
 class Redirect(msgspec.Struct, kw_only=True):
@@ -50,7 +50,7 @@ class Redirects:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._by_target = BoundedDict[str, Redirect](_MOST_REDIRECTS)
+        self._by_target = BoundedDict[str, Redirect](_MAX_REDIRECTS)
 
     def received(self, source: str, target: str, node_id: str) -> None:
         """Record that the node at `source` redirected us to `target`."""

@@ -17,7 +17,7 @@ import msgspec
 from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
 from gossip.core.members.member import Verdict, incarnation_of, verdict_of
-from gossip.core.members.record import SIGNATURE
+from gossip.core.members.record import SIGNATURE_LENGTH
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
 from gossip.core.wire.decoding import decode_entry
@@ -30,7 +30,7 @@ _RECORD = b'{\\"'
 # Finds the incarnation field in a record's JSON. The pattern can't match inside a string value such
 # as a tag, because quotes are escaped there.
 _incarnation = re.compile(r'"incarnation":\d+')
-_CACHED = 256
+_CACHE_SIZE = 256
 """The size of the caches of decoded and restored deltas. Caching helps because each delta arrives
 from several peers. The caches are small because their contents haven't been verified yet."""
 
@@ -48,18 +48,18 @@ def to_delta(row: Entry, before: Entry | None) -> bytes | None:
     if before is None:
         return None
     sealed, known = _sealed(row), _sealed(before)
-    if _renewed(known, row) != sealed[SIGNATURE:]:
+    if _renewed(known, row) != sealed[SIGNATURE_LENGTH:]:
         return None
     # Keep the timestamp unless the row says that the member is alive. The receiver uses the age of
     # a suspicion to decide whether the member gets extra time to refute it.
     timestamp = 0 if verdict_of(row) is Verdict.ALIVE else row.timestamp
-    signature = to_json(sealed[:SIGNATURE])
+    signature = to_json(sealed[:SIGNATURE_LENGTH])
     return encode_entry(Entry(row.key, row.version, signature, row.expires_at, timestamp))
 
 
 def _renewed(sealed: str, row: Entry) -> str:
     """Return the JSON of a signed record, with its incarnation replaced by that of `row`."""
-    return _incarnation.sub(f'"incarnation":{incarnation_of(row)}', sealed[SIGNATURE:])
+    return _incarnation.sub(f'"incarnation":{incarnation_of(row)}', sealed[SIGNATURE_LENGTH:])
 
 
 def from_delta(text: bytes, rows: StateMap) -> bytes:
@@ -74,12 +74,12 @@ def from_delta(text: bytes, rows: StateMap) -> bytes:
     return _restore(text, held)
 
 
-@lru_cache(maxsize=_CACHED)
+@lru_cache(maxsize=_CACHE_SIZE)
 def _decode(text: bytes) -> Entry:
     return decode_entry(text, _LIMITS)
 
 
-@lru_cache(maxsize=_CACHED)
+@lru_cache(maxsize=_CACHE_SIZE)
 def _restore(text: bytes, held: Entry) -> bytes:
     row = _decode(text)
     signature, known = _sealed(row), _sealed(held)

@@ -22,7 +22,7 @@ _UNCONNECTED_FOR: Final = 60.0
 Such a member may be a crashed node that this node has replaced. It stays active until the cluster
 detects the crash.
 """
-_MOST_LOGGED: Final = 100
+_MAX_LOGGED_MEMBERS: Final = 100
 """How many members to remember, so that each is logged only once."""
 
 
@@ -35,7 +35,7 @@ class SharedUrl:
         url = context.config.gossip_endpoint
         # Nodes on different machines may all have the default URL, whose host is `localhost`.
         self._url = None if url is None or addresses.names_loopback(url) else url
-        self._logged = BoundedDict[str, None](_MOST_LOGGED)
+        self._logged = BoundedDict[str, None](_MAX_LOGGED_MEMBERS)
 
     def tick(self) -> None:
         """Log a warning for each member that is newly found at our URL. Called once a second."""

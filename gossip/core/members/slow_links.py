@@ -21,19 +21,19 @@ node's network is busy, that node and its peers give each other a few extra seco
 from math import inf
 
 from gossip.core.context import Context
-from gossip.core.link_timing import SLOWEST
+from gossip.core.link_timing import MIN_RATE
 from gossip.core.links import Link
 from gossip.core.members.member import Verdict
 from gossip.core.members.member_list import MemberList
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Ack, Ping
 
-_STREAM = SLOWEST / 4
+_STREAM = MIN_RATE / 4
 """The incoming rate, in bytes per second, at which we start checking a connection for saturation.
 
 Such traffic is called a stream. The rate is many times the traffic of an idle node.
 """
-_ACK_WITHIN = 10.0
+_MAX_ACK_DELAY = 10.0
 """While a peer is streaming frames to us, an ack is due after this many seconds, even if we have
 sent the peer other frames. Any frame shows that we are alive, but only an ack shows that we are
 reading. This is a third of `Limits.blocked_for`."""
@@ -60,7 +60,7 @@ def send_announced(context: Context, links: list[Link], frame: bytes, periods: f
     A frame is large if the slowest supported connection would need more than `periods` probe
     periods to transfer it.
     """
-    if len(frame) > SLOWEST * periods * context.config.probe_interval:
+    if len(frame) > MIN_RATE * periods * context.config.probe_interval:
         context.send([link for link in links if link.native], framed(Ack(follows=len(frame))))
     context.send(links, frame)
     for link in links:
@@ -101,7 +101,7 @@ class SlowLinks:
         """
         timing, now = link.timing, self._context.now.monotonic
         if now >= max(
-            [link.received + timing.announced / SLOWEST, *timing.response_deadline.values()]
+            [link.received + timing.announced / MIN_RATE, *timing.response_deadline.values()]
         ):
             return False
         member = self._table.get(link.peer or "")
@@ -134,7 +134,7 @@ class SlowLinks:
         elif timing.ping_open and waited >= self._period:
             self._report_waiting(link)
             self._start_polling()
-        elif now - timing.sent_at >= self._period / 2 or now - timing.acked_at >= _ACK_WITHIN:
+        elif now - timing.sent_at >= self._period / 2 or now - timing.acked_at >= _MAX_ACK_DELAY:
             self._ack(link, Ack())
 
     def _report_waiting(self, link: Link) -> None:
@@ -168,7 +168,7 @@ class SlowLinks:
         `name` identifies the replicated set that the request is about.
         """
         if not link.timing.announces:
-            by, held = self._context.now.monotonic + size / SLOWEST, link.timing.response_deadline
+            by, held = self._context.now.monotonic + size / MIN_RATE, link.timing.response_deadline
             # Never shorten the deadline, because the response to an abandoned request may still be
             # in transit.
             held[name] = max(by, held.get(name, by))

@@ -16,11 +16,11 @@ from gossip.core.context import Context
 from gossip.core.effects import Notice, NoticeKind
 from gossip.core.errors import ConfigurationError, EntryFault, WriteRefused
 from gossip.core.limits import Limits
-from gossip.core.members.record import LEGACY_DIGITS, MOST_LEGACY, PeerRecord
+from gossip.core.members.record import LEGACY_DIGITS, MAX_LEGACY_PEERS, PeerRecord
 from gossip.core.replica.entries import MAX_VERSION
 from gossip.core.wire.fields import to_json
 
-MOST_BYTES = 1_024
+MAX_JSON_BYTES = 1_024
 """The maximum size of a member's tags as compact JSON, in bytes. It is small because every change
 sends all the tags to every member."""
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
@@ -154,13 +154,13 @@ def _too_large(me: PeerRecord, tags: dict[str, str]) -> str | None:
         tags=tags,
         node_key="0" * 64,
         cluster_keys=("0" * 8,) * _LIMITS.capabilities,
-        legacy="0" * LEGACY_DIGITS * MOST_LEGACY,
+        legacy="0" * LEGACY_DIGITS * MAX_LEGACY_PEERS,
         witness="" if me.gossip_endpoint else "0" * _LIMITS.node_id,
         incarnation=MAX_VERSION,
         started=MAX_VERSION,
         left=MAX_VERSION,
     )
-    room = min(MOST_BYTES, max(0, _LIMITS.record - len(to_json(largest)) + size))
+    room = min(MAX_JSON_BYTES, max(0, _LIMITS.record - len(to_json(largest)) + size))
     if size <= room:
         return None
     return f"the tags of this node may take {room:,} bytes as JSON, and these would take {size:,}"

@@ -15,7 +15,7 @@ from gossip.core.members.witnesses import CHECK_INTERVAL, check_witnesses
 
 _STARTUP_GRACE = 10.0
 """For this many seconds after startup, timeouts don't mark members as lost or remove them."""
-LEAST_SEARCH = 3_600.0
+MIN_SEARCH_TIME = 3_600.0
 """The minimum number of seconds after startup for which we keep trying to reach a lost member.
 
 This applies if our clock says that it is time to forget the member, but no peer confirms the time.
@@ -98,5 +98,5 @@ class MemberTimeouts:
         node would forget all other members.
         """
         uptime = self._context.now.monotonic - self._started.monotonic
-        by_uptime = uptime >= LEAST_SEARCH and time <= self._started.wall + uptime * 1000
+        by_uptime = uptime >= MIN_SEARCH_TIME and time <= self._started.wall + uptime * 1000
         return by_uptime or time <= self._table.clocks.confirmed_time()

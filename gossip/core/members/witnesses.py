@@ -22,13 +22,13 @@ from gossip.core.members.member import Member, Status
 from gossip.core.members.member_list import MemberList
 from gossip.core.members.own_record import RENEW_AFTER
 
-MOST_UNWITNESSED = 3
+MAX_UNWITNESSED_CHECKS = 3
 """We suspect an unreachable member once this many checks in a row find that its witness is gone.
 
 The witness is the node that we rely on to monitor the member. The checks leave 10 to 15 seconds for
 the witness to restart, or for the member to choose another.
 """
-RENEWED_WITHIN = 3 * RENEW_AFTER
+RENEWAL_TIMEOUT = 3 * RENEW_AFTER
 """We suspect a member that we can't reach if it publishes no new record for this many seconds. This
 applies to members without a URL, and to those that refuted our suspicion or refused to admit us."""
 CHECK_INTERVAL = 5.0
@@ -47,18 +47,18 @@ def check_witnesses(context: Context, table: MemberList) -> Iterator[tuple[Membe
         watched = member.responsive or member.status is not Status.ACTIVE
         gone = _is_gone(table, member.witness)
         member.unwitnessed = member.unwitnessed + 1 if gone and not watched else 0
-        if member.record.native and not watched and (why := doubt_about(context, member)):
+        if member.record.native and not watched and (why := suspicion_reason(context, member)):
             yield member, why
 
 
-def doubt_about(context: Context, member: Member) -> str:
+def suspicion_reason(context: Context, member: Member) -> str:
     """Return the reason to suspect a member that we can't reach, or "" if there is none.
 
     Such a member may have failed together with all the nodes that could reach it.
     """
-    if member.unwitnessed >= MOST_UNWITNESSED:
+    if member.unwitnessed >= MAX_UNWITNESSED_CHECKS:
         return "this node can't reach it, and the member that could has gone"
-    old = context.now.monotonic - member.since >= RENEWED_WITHIN
+    old = context.now.monotonic - member.since >= RENEWAL_TIMEOUT
     return "it hasn't announced itself for too long" if old else ""
 
 
@@ -69,7 +69,7 @@ def _hidden_to_check(context: Context, table: MemberList) -> list[Member]:
     node monitoring it is gone. The other members without a URL are skipped, because there may be
     thousands.
     """
-    hidden, old = table.at(None), context.now.monotonic - RENEWED_WITHIN
+    hidden, old = table.at(None), context.now.monotonic - RENEWAL_TIMEOUT
     gone = cache(partial(_is_gone, table))
     return [it for it in hidden if it.unwitnessed or it.since <= old or gone(it.record.witness)]
 

@@ -41,7 +41,7 @@ from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import RANGE, WIDTH, pack, unpack
 from gossip.core.wire.messages import (
     AT_ONCE,
-    MOST_NAMED,
+    MAX_HELD_IDS,
     Cells,
     Entries,
     EntryPage,
@@ -57,7 +57,7 @@ A request names hash ranges, and lists the entries that we already have in them.
 many entries, the remaining ranges go into later requests. The limit shrinks with the requested page
 size.
 """
-_LARGE = 100
+_LARGE_PART = 100
 """A part (one of the set's 256 hash buckets) is large if it has more entries than this.
 
 If a large part differs, we first compare the hashes of its subdivisions. That takes fewer bytes
@@ -235,8 +235,8 @@ class AntiEntropy:
             yield from self._copy(link, ends)
             sketch = yield SketchRequest()
         differing, summary = self._differing(b"", sketch), self._state.summary
-        large = [number >> 8 for number in differing if summary.size(number >> 8) > _LARGE]
-        ranges = [number for number in differing if summary.size(number >> 8) <= _LARGE]
+        large = [number >> 8 for number in differing if summary.size(number >> 8) > _LARGE_PART]
+        ranges = [number for number in differing if summary.size(number >> 8) <= _LARGE_PART]
         while large:
             parts, large = bytes(large[:AT_ONCE]), large[AT_ONCE:]
             sketch = yield SketchRequest(parts)
@@ -295,7 +295,7 @@ class AntiEntropy:
                 break
             requested.append(number)
             held += [element for element, _ in self._state.summary.elements([number], start)]
-        return requested, held[:MOST_NAMED]
+        return requested, held[:MAX_HELD_IDS]
 
     def _advance(self, pull: _Pull, response: Cells | EntryPage | None) -> None:
         """Send the next request of a pull, or end it."""

@@ -58,11 +58,11 @@ from gossip.core.replica.digests import REFUSED, SILENT, Stage
 from gossip.core.replica.phases import Phase, Trigger
 from gossip.core.wire.fields import to_json
 
-SEARCH = 2.0
+SEARCH_TIME = 2.0
 """How many seconds a new node searches for its cluster before it becomes provisional, which means
 that it serves responses marked as stale. A read of a missing key waits slightly longer than this.
 """
-LONGEST_SEARCH = 10.0
+MAX_SEARCH_TIME = 10.0
 """The search for a cluster is extended up to this many seconds while we wait for a node that we
 dialed to identify itself. The wait needs a limit, because a TypeScript node never identifies itself
 on a connection that we opened.
@@ -112,20 +112,20 @@ class Bootstrap:
         roots = [root for link in links.native() if (root := link.sync("data").root) is not None]
         waits = {self.waits_for(), *(root.waits for root in roots)} - {""}
         fetching = any(root.stage is Stage.FETCHING for root in roots)
-        checking = self._dials.checks_own_url() and self._silence < LONGEST_SEARCH
-        # Offer to start a new cluster only after `SEARCH` seconds. Most clusters have started by
-        # then, and each offer costs a membership update.
-        self.offer(willing=not (waits or fetching or checking) and self._silence >= SEARCH)
+        checking = self._dials.checks_own_url() and self._silence < MAX_SEARCH_TIME
+        # Offer to start a new cluster only after `SEARCH_TIME` seconds. Most clusters have started
+        # by then, and each offer costs a membership update.
+        self.offer(willing=not (waits or fetching or checking) and self._silence >= SEARCH_TIME)
         if REFUSED in waits or fetching:
             self._silence = 0.0
             return Trigger.REFUSAL if REFUSED in waits else Trigger.UNDECIDED
         if not (waits or checking) and self._all_are_new():
             return Trigger.FOUND
         waited, self._silence = self._silence, self._silence + STEP
-        if waited < SEARCH:
+        if waited < SEARCH_TIME:
             self._dials.redial_bootstrap()
         joining = any(link.dialed is not None and not link.joined for link in links)
-        if checking or (joining and waited < LONGEST_SEARCH):
+        if checking or (joining and waited < MAX_SEARCH_TIME):
             return Trigger.UNDECIDED
         # A node that redirected us is running, and may have the data. Until we connect to it or the
         # redirect expires, don't start a cluster or report keys as missing.
@@ -133,7 +133,7 @@ class Bootstrap:
             return Trigger.UNDECIDED
         if waited >= self._context.config.found_after:
             return Trigger.FOUND
-        return Trigger.UNDECIDED if self._met_cluster or waited < SEARCH else Trigger.SILENCE
+        return Trigger.UNDECIDED if self._met_cluster or waited < SEARCH_TIME else Trigger.SILENCE
 
     def log_new_cluster(self) -> None:
         """Explain why this node has started a cluster, if its only bootstrap peer is itself."""

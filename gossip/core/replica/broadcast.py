@@ -52,7 +52,7 @@ _SIGNATURE_COST = 10
 """A signature is slow to verify, so it counts as this many extra entries towards the number that we
 merge before other work may run.
 """
-_PUSHES_WITHIN = 3.0
+_PUSH_WINDOW = 3.0
 """After a peer pushes entries to us, we expect further pushes for this many seconds. This exceeds
 the longest time for which the sender's rate limit (`pacing`) delays a push.
 """
@@ -204,7 +204,7 @@ class Broadcaster:
 
         We assume so if a push arrived recently and some active member isn't connected to us.
         """
-        lately = self._context.now.monotonic - self._pushed_at < _PUSHES_WITHIN
+        lately = self._context.now.monotonic - self._pushed_at < _PUSH_WINDOW
         return lately and not self._members.linked_to_all()
 
     def take(

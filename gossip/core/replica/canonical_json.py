@@ -54,7 +54,7 @@ _brackets = re.compile(rb'"[^"\\]*+(?:\\.[^"\\]*+)*+(?:"|\\?\Z)|[\[\]{}]', re.DO
 
 Reason: TypeAlias = Literal["rounded", "repeated_name"]
 
-_SHOWN: Final = 40
+_MAX_QUOTED_LENGTH: Final = 40
 """The maximum number of characters of a number or an object key to quote in a warning."""
 _SAFE_DIGITS: Final = 15
 """A double can represent every integer with this many digits exactly."""
@@ -249,10 +249,10 @@ def losses(given: bytes, normalised: bytes | None = None) -> list[Loss]:
     found = []
     if rounded:
         stored = f"{_stored(rounded[0]):f}"
-        what = f"The integer {_cut(rounded[0])} was rounded to {_cut(stored)}{_others(rounded)}"
+        what = f"The integer {_cut(rounded[0])} was rounded to {_cut(stored)}{_and_more(rounded)}"
         found.append(Loss("rounded", f"{what}: write integers beyond 2^53 as text"))
     if repeated:
-        what = f"The name {_cut(repeated[0])!r} is repeated in an object{_others(repeated)}"
+        what = f"The name {_cut(repeated[0])!r} is repeated in an object{_and_more(repeated)}"
         found.append(Loss("repeated_name", f"{what}: only its last value was kept"))
     return found
 
@@ -291,8 +291,8 @@ def _may_repeat(given: bytes, normalised: bytes | None) -> bool:
 
 
 def _cut(text: str) -> str:
-    return text if len(text) <= _SHOWN else f"{text[:_SHOWN]}..."
+    return text if len(text) <= _MAX_QUOTED_LENGTH else f"{text[:_MAX_QUOTED_LENGTH]}..."
 
 
-def _others(cases: list[str]) -> str:
+def _and_more(cases: list[str]) -> str:
     return f" (and {len(cases) - 1:,} more)" if len(cases) > 1 else ""

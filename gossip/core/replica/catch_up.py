@@ -6,10 +6,10 @@ sender is complete. Legacy nodes, and older releases that don't report this, alw
 complete. `phases` lists the states that a node goes through.
 
 A node may bootstrap a cluster by mistake, because an existing cluster was unreachable. So a *young*
-node, which has spent less than `ESTABLISHED` seconds connected to complete peers, catches up again
-if it connects to a complete peer that has more than twice as many entries. This rule doesn't depend
-on the nodes' wall clocks. A node that is no longer young doesn't repeat its initial sync, no matter
-which peers join.
+node, which has spent less than `ESTABLISHED_AFTER` seconds connected to complete peers, catches up
+again if it connects to a complete peer that has more than twice as many entries. This rule doesn't
+depend on the nodes' wall clocks. A node that is no longer young doesn't repeat its initial sync, no
+matter which peers join.
 
 If the download makes no progress for a minute, the node serves the data that it has, marks its
 responses as stale, and keeps trying.
@@ -41,7 +41,7 @@ from gossip.core.replica.bootstrap import STEP, Bootstrap
 from gossip.core.replica.digests import SILENT, Root, Stage
 from gossip.core.replica.phases import TRANSITIONS, Phase, Trigger
 from gossip.core.replica.replica import Replica
-from gossip.core.replica.sync_status import ESTABLISHED, SyncStatus
+from gossip.core.replica.sync_status import ESTABLISHED_AFTER, SyncStatus
 from gossip.core.wire.messages import RootExchange
 
 CATCH_UP_TIMEOUT = 60.0
@@ -54,11 +54,11 @@ _STORE_EVERY = 60
 """
 _LEGACY_RETRY = 10.0
 """Seconds before we try again to read the state of a legacy node."""
-_PULLS = 2
+_REQUIRED_PULLS = 2
 """The initial sync has finished with a peer after this many successful pulls. The second pull
 fetches the writes that were made during the first.
 """
-_FAILURES = 2
+_MAX_FAILURES = 2
 """The initial sync skips a peer after this many pulls have failed without progress, provided that
 the download from another peer has succeeded.
 """
@@ -108,7 +108,7 @@ class CatchUp:
         alone. This applies only if a new cluster name or node ID made it discard its member list.
         """
         self._together = 0
-        """The seconds spent connected to fully synced peers, counted up to `ESTABLISHED`."""
+        """The seconds spent connected to fully synced peers, counted up to `ESTABLISHED_AFTER`."""
         self._sources: dict[LinkId, _Source] = {}
         """The peers to download from. They are keyed by connection instead of node ID, because a
         peer may lose its data and then reconnect.
@@ -210,7 +210,7 @@ class CatchUp:
             self._replica.quota.on_equal_peer()
         self._on(Trigger.SOURCE)
         fuller = theirs.n > 2 * len(self._state) and not self._replica.quota.has_shortfall
-        if met and self._together < ESTABLISHED and fuller:
+        if met and self._together < ESTABLISHED_AFTER and fuller:
             self._on(Trigger.FULLER)
         if self._is_fetching:
             self._sources.setdefault(link.id, _Source(0)).entries = theirs.n
@@ -283,11 +283,13 @@ class CatchUp:
         entries than this node.
         """
         sources = [(link, self._sources[link.id]) for link in links]
-        wanted = [(link, source) for link, source in sources if source.pulls < _PULLS]
+        wanted = [(link, source) for link, source in sources if source.pulls < _REQUIRED_PULLS]
         if len(wanted) < len(sources):
             held = len(self._state)
             wanted = [
-                (link, it) for link, it in wanted if it.entries > held and it.failures < _FAILURES
+                (link, it)
+                for link, it in wanted
+                if it.entries > held and it.failures < _MAX_FAILURES
             ]
         if not wanted:
             self._end()
@@ -354,7 +356,7 @@ class CatchUp:
         self._announce()
         if self._context.sync_status.forgot_members and not self.misses_members:
             self._context.remember(forgot_members=False)
-        if self._together < ESTABLISHED and self._is_in_touch():
+        if self._together < ESTABLISHED_AFTER and self._is_in_touch():
             self._together += 1
             if self._together % _STORE_EVERY == 0:
                 self.store()

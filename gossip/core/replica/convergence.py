@@ -19,7 +19,7 @@ _IN_FLIGHT = 10.0
 """If our data has differed from a peer's for fewer seconds than this, we assume that the cause is
 writes that are still in transit.
 """
-LONG = 120.0
+WARN_AFTER = 120.0
 """The health check warns if our data differs from a peer's for this many seconds without progress.
 With the default gossip interval, anti-entropy has normally run at least twice by then.
 """
@@ -30,25 +30,26 @@ def same_data(context: Context, member: Member) -> bool | None:
     sync = _sync(context, member)
     if sync is None:
         return None
-    if _lasted(sync, sync.differs_since) < _IN_FLIGHT:
+    if _duration(sync, sync.differs_since) < _IN_FLIGHT:
         return True
     return False if _stuck_for(sync) >= _IN_FLIGHT else None
 
 
 def reasons(context: Context, table: MemberList) -> Iterator[Report]:
-    """Yield a health warning if syncing with a peer has been stuck for `LONG` seconds."""
+    """Yield a health warning if syncing with a peer has been stuck for `WARN_AFTER` seconds."""
     members = filter(None, (table.get(link.peer or "") for link in context.links.native()))
     differing = [
         member.record.called
         for member in members
-        if (sync := _sync(context, member)) is not None and _stuck_for(sync) >= LONG
+        if (sync := _sync(context, member)) is not None and _stuck_for(sync) >= WARN_AFTER
     ]
     if differing:
         names = abbreviate(differing, str)
         yield Problem.DIFFERS.report(
             f"This node's data has differed from the data of {names} for more than"
-            f" {describe_duration(LONG)}. Look for input_refused warnings in the nodes' logs.",
-            for_readiness=f"{names}: other data than here for over {LONG:.0f} s",
+            f" {describe_duration(WARN_AFTER)}. Look for input_refused warnings in the nodes'"
+            " logs.",
+            for_readiness=f"{names}: other data than here for over {WARN_AFTER:.0f} s",
         )
 
 
@@ -64,8 +65,8 @@ def _sync(context: Context, member: Member) -> SyncState | None:
 
 
 def _stuck_for(sync: SyncState) -> float:
-    return max(_lasted(sync, sync.still_since), _lasted(sync, sync.failing_since))
+    return max(_duration(sync, sync.still_since), _duration(sync, sync.failing_since))
 
 
-def _lasted(sync: SyncState, since: float | None) -> float:
+def _duration(sync: SyncState, since: float | None) -> float:
     return 0.0 if since is None else sync.compared_at - since

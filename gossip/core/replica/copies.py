@@ -38,11 +38,11 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.replica import Replica
 from gossip.core.replica.state import size_of
 from gossip.core.wire.encoding import framed
-from gossip.core.wire.messages import MOST_TTL, Entries, Keep, Kept
+from gossip.core.wire.messages import MAX_HOP_COUNT, Entries, Keep, Kept
 
 COPIES_TIMEOUT = 5.0
 """How many seconds a write waits for confirmations from peers after its local commit."""
-_REQUEST = 600
+_REQUEST_OVERHEAD = 600
 """The bytes that each request adds towards the `copies_bytes` limit, in addition to its entries.
 This also limits the number of requests without entries.
 """
@@ -55,7 +55,7 @@ def confirms(table: MemberList, link: Link) -> bool:
 
 
 def _weight(entries: Iterable[Entry]) -> int:
-    return _REQUEST + sum(map(size_of, entries))
+    return _REQUEST_OVERHEAD + sum(map(size_of, entries))
 
 
 class _PendingWrite(msgspec.Struct, kw_only=True):
@@ -186,7 +186,7 @@ class CopyRequests:
             return False
         self._waiting[request] = write
         write.due = self._context.now.monotonic + COPIES_TIMEOUT
-        hops = min(self._table.full_hops(), MOST_TTL)
+        hops = min(self._table.full_hops(), MAX_HOP_COUNT)
         for page in self._pages(write.copied):
             number = next(self._numbers)
             write.frames[number] = framed(Keep(number, tuple(map(Raw, page)), hops))

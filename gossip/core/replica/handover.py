@@ -82,12 +82,12 @@ class Handover:
         if ours.n == 0:
             self._end()
             return
-        older = [link for link in self._staying() if not confirms(self._table, link)]
+        older = [link for link in self._staying_links() if not confirms(self._table, link)]
         self._received = any(link.data_root.equals(ours) for link in older)
         self._context.set_timer("handover", HANDOVER_TIMEOUT, self._give_up)
         self._request()
 
-    def _staying(self) -> list[Link]:
+    def _staying_links(self) -> list[Link]:
         return [link for link in self._context.links.native() if not link.leaves]
 
     def _request(self) -> None:
@@ -95,7 +95,7 @@ class Handover:
 
         End the handover if no peer is left that is worth asking or waiting for.
         """
-        links = [link for link in self._staying() if link.id not in self._tried]
+        links = [link for link in self._staying_links() if link.id not in self._tried]
         if self._received:
             links = [link for link in links if confirms(self._table, link)]
             self._pending = {n: it for n, it in self._pending.items() if confirms(self._table, it)}

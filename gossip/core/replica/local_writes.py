@@ -30,7 +30,7 @@ from gossip.core.replica.conditions import Absent, All, Condition
 from gossip.core.replica.copies import CopyRequests
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.owned_keys import forgery
-from gossip.core.replica.replica import Replica, unsure_text
+from gossip.core.replica.replica import Replica, uncertainty_message
 from gossip.core.replica.state import size_of
 
 _NEW_ONLY = (Absent(), All((Absent(),)))
@@ -251,8 +251,8 @@ class LocalWrites:
         return owners.sign(Entry(key, version, write.value, expires_at, later, origin))
 
     def _check_condition(self, key: str, only_if: Condition, held: Entry | None, wall: int) -> None:
-        if reason := self._replica.unsure(key):
-            raise WriteRefused(reason, unsure_text(reason, key), key)
+        if reason := self._replica.why_key_may_exist(key):
+            raise WriteRefused(reason, uncertainty_message(reason, key), key)
         if self._replica.quota.has_shortfall:
             raise WriteRefused("behind", "this node lacks entries of peers that did not fit", key)
         if not self._context.phase.caught_up:
@@ -265,9 +265,9 @@ class LocalWrites:
         """Return whether the key has no value, both now and after the pending commits."""
         if not (Absent().holds(latest, wall) and Absent().holds(self._replica.get(key), wall)):
             return False
-        reason = self._replica.unsure(key)
+        reason = self._replica.why_key_may_exist(key)
         if reason == "behind":
-            raise WriteRefused(reason, unsure_text(reason, key), key)
+            raise WriteRefused(reason, uncertainty_message(reason, key), key)
         # Return False in two more cases, so that the delete goes ahead. If the key's database row
         # is damaged and no peer has a copy, a delete is how an operator clears the damage. If our
         # data is incomplete, other nodes may have the key, so the delete must reach them.

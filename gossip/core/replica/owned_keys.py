@@ -20,12 +20,12 @@ from gossip.core.context import Context
 from gossip.core.errors import WriteRefused
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.record import NodeKey, bound_id, is_signed
-from gossip.core.replica.entries import SIGNATURE, Entry
+from gossip.core.replica.entries import SIGNATURE_LENGTH, Entry
 
 _LABEL = b"gossipnode entry 1"
-_PUBLIC = 32
+_KEY_SIZE = 32
 """The size of an Ed25519 public key in bytes."""
-_EARLY = 5_000
+_MAX_EARLY_MS = 5_000
 """Accept an expiry tombstone this many milliseconds early, because its sender's clock may be
 fast.
 """
@@ -90,8 +90,8 @@ def is_forged(entry: Entry, held: Entry | None, wall: int) -> bool:
         # Also require the signature for the future tombstone. Without it, other nodes couldn't
         # delete the entry when it expires.
         return not (
-            _is_signed_by(owned[1], entry, signature[:SIGNATURE])
-            and _is_signed_by(owned[1], entry.ended(), signature[SIGNATURE:])
+            _is_signed_by(owned[1], entry, signature[:SIGNATURE_LENGTH])
+            and _is_signed_by(owned[1], entry.ended(), signature[SIGNATURE_LENGTH:])
         )
     # The owner signs an expiry tombstone in advance, so another node could publish it too early. We
     # therefore check the time of such tombstones. There are two ways to recognize one: its
@@ -99,7 +99,7 @@ def is_forged(entry: Entry, held: Entry | None, wall: int) -> bool:
     # is true of a client's delete, whose version is at least its own timestamp, and at least two
     # above the deleted value's version.
     in_advance = entry.timestamp > entry.version or (held is not None and entry == held.ended())
-    early = entry.deleted and in_advance and entry.timestamp > wall + _EARLY
+    early = entry.deleted and in_advance and entry.timestamp > wall + _MAX_EARLY_MS
     return early or not _is_signed_by(owned[1], entry, signature)
 
 
@@ -118,5 +118,5 @@ def _is_signed_by(node_id: str, entry: Entry, signature: str) -> bool:
         proof = b64decode(signature, validate=True)
     except ValueError:
         return False
-    public = proof[:_PUBLIC]
-    return bound_id(public) == node_id and is_signed(_text(entry), proof[_PUBLIC:], public.hex())
+    public = proof[:_KEY_SIZE]
+    return bound_id(public) == node_id and is_signed(_text(entry), proof[_KEY_SIZE:], public.hex())

@@ -30,7 +30,7 @@ _PACED_PERIOD = 0.2
 """The seconds between rate-limited flushes of our own writes in a cluster of 32 nodes or more. Slow
 commits lengthen this time.
 """
-_LONGEST_PERIOD = 2.0
+_MAX_PERIOD = 2.0
 """The longest time in seconds between rate-limited flushes, no matter how slow commits are."""
 _COMMITS_PER_PERIOD = 20
 """In a cluster of 32 nodes or more, the target time between rate-limited flushes is the duration of
@@ -85,4 +85,4 @@ class Pacer:
         One slow commit can at most double the time.
         """
         wanted = _COMMITS_PER_PERIOD * self._slowest_commit
-        return max(_PACED_PERIOD, self._period / 2, min(wanted, 2 * self._period, _LONGEST_PERIOD))
+        return max(_PACED_PERIOD, self._period / 2, min(wanted, 2 * self._period, _MAX_PERIOD))

@@ -42,7 +42,7 @@ tombstones that other nodes add at the same time.
 """
 _SKIP_WARNING_INTERVAL = 60.0
 """The minimum number of seconds between two warnings about skipped tombstones."""
-_WARNING = 0.8
+_WARNING_FRACTION = 0.8
 """The health check warns once this fraction of the quota is in use."""
 _ABOVE_INHERITED = 1.5
 """After an upgrade from a release without a quota, the default quota is raised to at least the size
@@ -206,7 +206,7 @@ class Quota:
                 f"{usage}, and this node is missing updates from peers that didn't fit. {remedy}",
                 for_readiness=f"{used}; this node lacks entries of peers that did not fit",
             )
-        elif self.used >= _WARNING:
+        elif self.used >= _WARNING_FRACTION:
             deletes = len(self._state) - self._state.live
             yield Problem.QUOTA.report(
                 f"{usage}, for {self._state.live:,} keys and {deletes:,} remembered deletes."

@@ -2,7 +2,7 @@
 
 import msgspec
 
-ESTABLISHED = 600
+ESTABLISHED_AFTER = 600
 """After this many seconds connected to fully synced peers, a node assumes that it didn't start a
 separate cluster by mistake. Every node retries its unreachable bootstrap peers within this time.
 """
@@ -16,8 +16,8 @@ class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):
 
     complete: bool = True
     """Whether the node has finished its initial sync, or has bootstrapped the cluster."""
-    together: int = ESTABLISHED
-    """The total seconds spent connected to fully synced peers, capped at `ESTABLISHED`."""
+    together: int = ESTABLISHED_AFTER
+    """The total seconds spent connected to fully synced peers, capped at `ESTABLISHED_AFTER`."""
     floor: int = 0
     """The Unix time in milliseconds up to which tombstones have been discarded."""
     contact: int | None = None

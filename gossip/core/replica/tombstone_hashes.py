@@ -17,11 +17,11 @@ from typing import Final
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import size_of
 
-_HASH: Final = 12
+_HASH_BYTES: Final = 12
 """How many bytes of the key's SHA-256 a record keeps. A collision would delete the wrong key, but
 with a million records the chance is less than one in 10^22 per lookup.
 """
-_RECORD: Final = struct.Struct(f">{_HASH}sQ")
+_RECORD: Final = struct.Struct(f">{_HASH_BYTES}sQ")
 """The layout of a record: the key's hash, then the version. The database uses the same layout."""
 _BUCKETS: Final = 4_096
 RECORD_BYTES: Final = _RECORD.size
@@ -35,7 +35,7 @@ def record_of(tombstone: Entry) -> bytes:
 
 
 def _hash_of(key: str) -> bytes:
-    return sha256(key.encode()).digest()[:_HASH]
+    return sha256(key.encode()).digest()[:_HASH_BYTES]
 
 
 def _bucket_of(record: bytes | bytearray) -> int:
@@ -84,7 +84,7 @@ class TombstoneHashes:
 
     def _extend(self, records: bytes) -> None:
         # Keep the Python work per record to a minimum, because startup may load a million records.
-        [highest] = max(struct.iter_unpack(f">{_HASH}xQ", records), default=[0])
+        [highest] = max(struct.iter_unpack(f">{_HASH_BYTES}xQ", records), default=[0])
         self._highest = max(self._highest, highest)
         starts, buckets = memoryview(records).cast("H")[:: RECORD_BYTES // 2], self._buckets
         for start, [record] in zip(

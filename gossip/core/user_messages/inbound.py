@@ -24,7 +24,7 @@ from gossip.core.wire.messages import Post
 _OVERHEAD = 200
 """The estimated memory use of a message in bytes, in addition to its topics and value."""
 
-FRESH = 60.0
+MAX_FRESH_AGE = 60.0
 """How many seconds a signed frame stays valid. We keep each sender's sequence numbers in memory for
 longer than this, so that we can recognize and drop a replayed frame.
 """
@@ -179,7 +179,7 @@ class InboundStreams:
             return True
         if rules.members is not None:
             return rules.lists(member.record.node_id, node_key)
-        return not is_borrowed(member.record.node_id, node_key)
+        return not is_forged_id(member.record.node_id, node_key)
 
     def has(self, post: Post) -> bool:
         """Whether this frame's messages have already arrived, or we no longer wait for them."""
@@ -201,7 +201,7 @@ class InboundStreams:
         If `before_us` isn't 0, the frames up to that sequence number were sent before this node
         started, so we don't wait for them.
         """
-        sender, node_id = self._of(member), member.record.node_id
+        sender, node_id = self._sender_state(member), member.record.node_id
         if post.run > sender.run and post.run != sender.previous:
             self._begin(node_id, sender, post.run)
         if post.run != sender.run:
@@ -231,7 +231,7 @@ class InboundStreams:
 
     # Restarts and departures of senders
 
-    def _of(self, member: Member) -> _Sender:
+    def _sender_state(self, member: Member) -> _Sender:
         """Return the sender state for a member, and start new streams if the member restarted."""
         record = member.record
         if (sender := self._senders.get(record.node_id)) is None:
@@ -256,7 +256,7 @@ class InboundStreams:
 
     def on_leave(self, member: Member) -> None:
         """Record that a member left cleanly, after sending us its final sequence numbers."""
-        sender = self._of(member)
+        sender = self._sender_state(member)
         sender.left_gracefully = sender.run == member.record.started
 
     # Periodic work
@@ -266,8 +266,9 @@ class InboundStreams:
         for stream in list(self._waiting):
             self._advance(stream, stream.tick)
         # Keep a removed member's sequence numbers while its frames could still be replayed. That is
-        # twice `FRESH`, because a frame's timestamp may also be up to `FRESH` in the future.
-        before = self._context.now.monotonic - 2 * FRESH
+        # twice `MAX_FRESH_AGE`, because a frame's timestamp may also be up to `MAX_FRESH_AGE` in
+        # the future.
+        before = self._context.now.monotonic - 2 * MAX_FRESH_AGE
         for node_id in list(self._changed):
             member, sender = self._table.get(node_id), self._senders.get(node_id)
             if member is None and sender is not None:
@@ -275,10 +276,10 @@ class InboundStreams:
                     continue
                 self._end(node_id, self._senders.pop(node_id))
             elif member is not None and (sender or CAPABILITY in member.record.capabilities):
-                self._of(member)
+                self._sender_state(member)
             del self._changed[node_id]
 
 
-def is_borrowed(node_id: str, node_key: str) -> bool:
+def is_forged_id(node_id: str, node_key: str) -> bool:
     """Whether a node ID has the format of a key-derived ID, but isn't derived from this key."""
     return bool(_BOUND_ID.fullmatch(node_id)) and node_id != bound_id(bytes.fromhex(node_key))

@@ -33,7 +33,7 @@ from gossip.core.members.member_table import MemberTable
 from gossip.core.members.record import NodeKey, is_signed
 from gossip.core.replica import canonical_json
 from gossip.core.user_messages.deadlines import Deadlines
-from gossip.core.user_messages.inbound import FRESH, InboundStreams, is_borrowed
+from gossip.core.user_messages.inbound import MAX_FRESH_AGE, InboundStreams, is_forged_id
 from gossip.core.user_messages.items import (
     CAPABILITY,
     REPLIES,
@@ -46,19 +46,19 @@ from gossip.core.wire import fields
 from gossip.core.wire.ciphers import TAG_SIZE
 from gossip.core.wire.encoding import framed, pages
 from gossip.core.wire.fields import MALFORMED, to_json
-from gossip.core.wire.messages import MOST_HOPS, MOST_POSTED, Post, PostItem
+from gossip.core.wire.messages import MAX_POST_HOPS, MAX_POST_ITEMS, Post, PostItem
 
 TRAILERS = 1.0, 4.0, 16.0
 """How many seconds after a stream's last message each trailer (an empty frame that repeats the last
 sequence number) is sent."""
-_AT_ONCE = 100
+_MAX_BATCH = 100
 """The maximum number of scheduled trailers (empty frames that reveal lost messages) per second.
 
 This limits CPU time, because each may need signing.
 """
 
 _LABEL = b"gossipnode post 1"
-_SEEN = 16_384
+_MAX_SEEN_FRAMES = 16_384
 """How many signed frames are remembered so that duplicates can be dropped. This covers a few
 seconds of heavy traffic."""
 _CLOCKS_DIFFER = 2.0
@@ -66,7 +66,7 @@ _CLOCKS_DIFFER = 2.0
 time."""
 _ADVERTISE_EVERY = 1.0
 """The minimum time in seconds between two broadcasts that only announce a route to this node."""
-_NAMES = 2_048
+_NODE_ID_BYTES = 2_048
 """The bytes of a frame that are reserved for the sender's and the recipient's node IDs.
 
 JSON escapes may make an ID six times as long.
@@ -140,12 +140,14 @@ class OutboundStreams:
         due = [
             to for to, trailers in trailing if now - streams[to].trailers_from >= TRAILERS[trailers]
         ]
-        for to in due[:_AT_ONCE]:
+        for to in due[:_MAX_BATCH]:
             if (trailers := self._trailing.pop(to) + 1) < len(TRAILERS):
                 self._trailing[to] = trailers
         # Skip suspected and lost members, because a frame for them would be flooded through the
         # whole cluster for nothing.
-        return [to for to in due[:_AT_ONCE] if not (to in self._silent or streams[to].only_replies)]
+        return [
+            to for to in due[:_MAX_BATCH] if not (to in self._silent or streams[to].only_replies)
+        ]
 
     def _detect_returns(self) -> None:
         for node_id in self._changed:
@@ -183,12 +185,12 @@ class UserMessages:
         self._me = context.config.node_id
         self._table = table
         self._key = key
-        self._id_is_borrowed = is_borrowed(self._me, key.public)
+        self._id_is_borrowed = is_forged_id(self._me, key.public)
         self._router = MessageRouter(context, table)
         self._outbound = OutboundStreams(context, table)
         self._deadlines = Deadlines(context)
         self._inbound = InboundStreams(context, table)
-        self._seen = BoundedDict[tuple[bytes, bool], None](_SEEN)
+        self._seen = BoundedDict[tuple[bytes, bool], None](_MAX_SEEN_FRAMES)
         self._started_at = 0.0
         self._advertised_at = -inf
 
@@ -245,12 +247,12 @@ class UserMessages:
         }
         of_all = iter(positions.get("", ()))
         self._inbound.deliver(
-            self._own(each, None if each.to else next(of_all, None))
+            self._local_delivery(each, None if each.to else next(of_all, None))
             for each in outgoing
             if each.to in ("", me)
         )
 
-    def _own(self, sent: Outgoing, position: Position | None) -> DeliveredMessage:
+    def _local_delivery(self, sent: Outgoing, position: Position | None) -> DeliveredMessage:
         deadline = self._context.now.wall + sent.timeout if sent.timeout else None
         return DeliveredMessage(
             self._me, sent.topic, sent.value, sent.to, sent.reply, position, deadline
@@ -258,8 +260,10 @@ class UserMessages:
 
     def _send_items(self, to: str, items: list[bytes], *, only_replies: bool) -> list[Position]:
         positions: list[Position] = []
-        for start in range(0, len(items), MOST_POSTED):
-            for page in pages(items[start : start + MOST_POSTED], self._limits.frame_sent - _NAMES):
+        for start in range(0, len(items), MAX_POST_ITEMS):
+            for page in pages(
+                items[start : start + MAX_POST_ITEMS], self._limits.frame_sent - _NODE_ID_BYTES
+            ):
                 stream = self._outbound.advance(to, only_replies=only_replies)
                 post = self._post(to, stream, map(Raw, page))
                 positions += ((post.run, post.n, index) for index in range(len(post.items)))
@@ -279,7 +283,7 @@ class UserMessages:
             self._sign_and_spread(post)
 
     def _sign_and_spread(self, post: Post) -> None:
-        hops = self._context.config.hops_left(MOST_HOPS)
+        hops = self._context.config.hops_left(MAX_POST_HOPS)
         post = replace(post, origin=self._me, at=self._table.clocks.majority_time(), hops=hops)
         self._router.spread(replace(post, signature=self._key.sign(signed_text(post))))
 
@@ -355,11 +359,12 @@ class UserMessages:
         age = (self._table.clocks.majority_time() - post.at) / 1000
         messages = self._read(member, post, age)
         self._seen[name] = None
-        if not -FRESH <= age <= min(FRESH, self._uptime):
+        if not -MAX_FRESH_AGE <= age <= min(MAX_FRESH_AGE, self._uptime):
             # Drop the messages, because the frame may be a replay that we can't recognize. Either
-            # its timestamp is more than `FRESH` seconds from now, or it was sent before this node
-            # started and may have been delivered before a restart. Make no allowance for a sender
-            # whose clock is behind, because we may lose a message but must not deliver it twice.
+            # its timestamp is more than `MAX_FRESH_AGE` seconds from now, or it was sent before
+            # this node started and may have been delivered before a restart. Make no allowance for
+            # a sender whose clock is behind, because we may lose a message but must not deliver it
+            # twice.
             self._context.refuse("post-stale")
             if post.to in ("", self._me) and post.run == member.record.started:
                 self._inbound.take(member, post, ())

@@ -68,7 +68,7 @@ def place(url: str) -> Place:
     return Place(parts.scheme, host, parts.port or _DEFAULT_PORTS[parts.scheme], parts.path)
 
 
-def node_place(url: str) -> Place:
+def normalize_node_url(url: str) -> Place:
     """Normalize a URL like `place`, and also treat `127.0.0.1` and `::1` as `localhost`."""
     found = place(url)
     return found._replace(host="localhost") if found.host in ("127.0.0.1", "::1") else found
@@ -208,7 +208,7 @@ def _is_name(labels: list[str]) -> bool:
 
     Raises `ValueError` for an invalid `xn--` label.
     """
-    texts = [_international(label) if label.startswith("xn--") else label for label in labels]
+    texts = [_decode_punycode(label) if label.startswith("xn--") else label for label in labels]
     classes = [" ".join(map(unicodedata.bidirectional, text)) for text in texts]
     right_to_left = any({"R", "AL", "AN"}.intersection(each.split()) for each in classes)
     return not right_to_left or all(
@@ -216,7 +216,7 @@ def _is_name(labels: list[str]) -> bool:
     )
 
 
-def _international(label: str) -> str:
+def _decode_punycode(label: str) -> str:
     """Decode a Punycode (`xn--`) label.
 
     Raises `ValueError` unless the result consists of normalized letters, marks, digits and hyphens.

@@ -18,7 +18,7 @@ from gossip.core.wire.decoding import CAUSES, decode_entry
 from gossip.core.wire.fields import MALFORMED, WireEntry
 
 FIELDS: Final = WireEntry.__struct_encode_fields__
-MOST_OTHERS: Final = 16
+MAX_UNKNOWN_FIELDS: Final = 16
 """The maximum number of unknown fields in an entry. Checking each one for typos takes time."""
 NO_VALUE: Final = "it has neither `value` nor `deleted`"
 
@@ -43,10 +43,10 @@ def decode_line(line: bytes, limits: Limits) -> Entry:
 def check_names(names: Collection[str], *, strict: bool = False) -> None:
     """Raise `EntryFault` for a misspelled field name or, if `strict`, for any unknown name.
 
-    More than `MOST_OTHERS` unknown names are an error even without `strict`.
+    More than `MAX_UNKNOWN_FIELDS` unknown names are an error even without `strict`.
     """
     others = [name for name in names if name not in _KNOWN]
     for count, name in enumerate(others):
-        if strict or count == MOST_OTHERS or closest_match(name, FIELDS):
+        if strict or count == MAX_UNKNOWN_FIELDS or closest_match(name, FIELDS):
             problem = f"`{name[:40]}` is no field of an entry{suggestion(name, FIELDS)}"
             raise EntryFault("entry", problem)

@@ -23,7 +23,7 @@ _structure = re.compile(_STRING + rb"|[\[\]{},]", re.DOTALL).finditer
 _is_member = re.compile(rb"(%b)\s*:\s*(\{.*)\}" % _STRING, re.DOTALL).fullmatch
 _has_surrogate = re.compile(rb"\\u[dD][89a-fA-F]").search
 
-_SMALLEST = len('"a":{"version":1}')
+_MIN_ENTRY_BYTES = len('"a":{"version":1}')
 """The size in bytes of the smallest possible entry."""
 
 
@@ -33,12 +33,12 @@ def elements(text: bytes) -> Iterator[bytes]:
     The splitting is lazy so that it doesn't block the node. A legacy node sends all its data as one
     document, and a malicious document may have millions of elements.
 
-    A valid entry takes at least `_SMALLEST` bytes, which limits how many entries `text` can hold.
-    If there are more elements than that, yield `b""` and stop. The caller rejects `b""` as an
+    A valid entry takes at least `_MIN_ENTRY_BYTES` bytes, which limits how many entries `text` can
+    hold. If there are more elements than that, yield `b""` and stop. The caller rejects `b""` as an
     invalid entry.
     """
     depth, start = 0, 1
-    left = max(1, len(text) // _SMALLEST)
+    left = max(1, len(text) // _MIN_ENTRY_BYTES)
     for token in _structure(text):
         match token[0]:
             case b"{" | b"[":
@@ -65,7 +65,7 @@ def entry_of(member: bytes) -> bytes:
     return b'%b,"key":%b}' % (found[2], found[1]) if found else b""
 
 
-def read_apart(read: Callable[[bytes], T], text: bytes, closing: int) -> tuple[T, Raw | None]:
+def split_off_data(read: Callable[[bytes], T], text: bytes, closing: int) -> tuple[T, Raw | None]:
     """Parse a JSON document with `read`, leaving out its `data` field if necessary.
 
     If parsing fails because of an unpaired surrogate or excessive nesting, retry with `data`

@@ -19,29 +19,29 @@ from gossip.core.wire.fields import RANGE, WIDTH
 _LIMITS = Limits()
 AT_ONCE = 64
 """The maximum number of hash buckets in a `SketchRequest`. It limits the response to 22 kB."""
-MOST_LINKS = 64
+MAX_LISTED_LINKS = 64
 """The maximum number of peers in a `LinkList`. This is enough for any cluster that is small enough
 to draw on the status page."""
-MOST_MISSED = 100
+MAX_MISSING_IDS = 100
 """The maximum number of IDs in a `MissingRequest`. That is 7 kB with generated IDs, and still fits
 in a frame with IDs of the maximum length."""
-MOST_NAMED = 16_384
+MAX_HELD_IDS = 16_384
 """The maximum number of entry identifiers in `PageRequest.held`, which then takes 175 kB."""
-MOST_POSTED = 500
+MAX_POST_ITEMS = 500
 """The maximum number of application messages in a frame.
 
 The receiver validates them all in one step, during which it can't do other work.
 """
-LONGEST_TIMEOUT = 86_400_000
+MAX_TIMEOUT = 86_400_000
 """The maximum value of `PostItem.timeout`, which is one day in milliseconds.
 
 The queries that this node sends have much shorter timeouts.
 """
-MOST_HOPS = 16
+MAX_POST_HOPS = 16
 """The maximum number of times that an application message is forwarded. The limit is generous
 because a node normally forwards only the first copy that it receives, which may have taken a long
 route."""
-MOST_TTL = 255
+MAX_HOP_COUNT = 255
 """The maximum hop count in a `Keep` message. The `hops` field of a frame has the same limit."""
 
 Element = Annotated[bytes, Meta(min_length=WIDTH, max_length=WIDTH)]
@@ -213,7 +213,7 @@ class Keep(Exchange, frozen=True, tag="keep"):
     n: Count
     """A request number, which the `Kept` response repeats."""
     entries: Annotated[tuple[Raw, ...], Meta(max_length=_LIMITS.slice_entries)]
-    hops: Annotated[int, Meta(ge=0, le=MOST_TTL)] = 0
+    hops: Annotated[int, Meta(ge=0, le=MAX_HOP_COUNT)] = 0
 
 
 class Kept(Exchange, frozen=True, tag="kept"):
@@ -259,7 +259,7 @@ class PageRequest(Exchange, frozen=True, tag="page-req"):
     """The numbers of the requested hash ranges, encoded with `fields.pack` as two bytes each."""
     start: Element = b""
     """The 8-byte entry hash at which to start, normally the previous page's `EntryPage.next`."""
-    held: Annotated[bytes, Meta(max_length=MOST_NAMED * WIDTH)] = b""
+    held: Annotated[bytes, Meta(max_length=MAX_HELD_IDS * WIDTH)] = b""
     """The 8-byte hashes of the entries that the sender already has, encoded with `fields.pack`.
 
     The response omits these entries.
@@ -328,7 +328,7 @@ class LinkList(Exchange, frozen=True, tag="links"):
     This is the response to a `LinkRequest`. Legacy TypeScript nodes are left out.
     """
 
-    links: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_LINKS)]
+    links: Annotated[tuple[NodeId, ...], Meta(max_length=MAX_LISTED_LINKS)]
 
 
 class MissingRequest(Exchange, frozen=True, tag="missing-req"):
@@ -337,7 +337,7 @@ class MissingRequest(Exchange, frozen=True, tag="missing-req"):
     The sender knew these members before it restarted, and hasn't received their entries since.
     """
 
-    ids: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_MISSED)]
+    ids: Annotated[tuple[NodeId, ...], Meta(max_length=MAX_MISSING_IDS)]
 
 
 class MissingList(Exchange, frozen=True, tag="missing"):
@@ -346,13 +346,13 @@ class MissingList(Exchange, frozen=True, tag="missing"):
     It lists the requested members for which the responding node has no membership entry either.
     """
 
-    missed: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_MISSED)] = ()
+    missed: Annotated[tuple[NodeId, ...], Meta(max_length=MAX_MISSING_IDS)] = ()
     """The IDs from the `MissingRequest` of members that the responding node is also looking for.
 
     The responding node remembers these members from before its own restart. It hasn't received
     their membership entries since that restart.
     """
-    unknown: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_MISSED)] = ()
+    unknown: Annotated[tuple[NodeId, ...], Meta(max_length=MAX_MISSING_IDS)] = ()
     """The requested members that the responding node doesn't know at all."""
 
 
@@ -367,7 +367,7 @@ class PostItem(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
 
     This is Unix time in milliseconds on the sender's clock.
     """
-    timeout: Annotated[int, Meta(ge=0, le=LONGEST_TIMEOUT)] = 0
+    timeout: Annotated[int, Meta(ge=0, le=MAX_TIMEOUT)] = 0
     """How many milliseconds after `sent` the sender stops waiting for replies. Earlier releases
     omit this field."""
 
@@ -391,7 +391,7 @@ class Post(Exchange, frozen=True, tag="post"):
     """
     idle: Count = 0
     """Milliseconds since the previous frame that carried messages to this destination."""
-    items: Annotated[tuple[Raw, ...], Meta(max_length=MOST_POSTED)] = ()
+    items: Annotated[tuple[Raw, ...], Meta(max_length=MAX_POST_ITEMS)] = ()
     """The `PostItem` objects, kept as raw JSON because the signature covers their exact bytes."""
     to: MaybeNodeId = ""
     """The recipient's node ID, or empty for a broadcast to all members."""
@@ -407,7 +407,7 @@ class Post(Exchange, frozen=True, tag="post"):
     If the sender's clock is far from the median of the clocks that it knows, it uses the median.
     """
     signature: Annotated[bytes, Meta(max_length=64)] = b""
-    hops: Annotated[int, Meta(ge=0, le=MOST_HOPS)] = 0
+    hops: Annotated[int, Meta(ge=0, le=MAX_POST_HOPS)] = 0
     flood: bool = False
     """Whether the frame is flooded through the cluster, because some node had no route to the
     recipient."""

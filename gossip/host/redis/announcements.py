@@ -20,7 +20,7 @@ NOBODY: Final = "processes.probe"
 """A group without members. Sending a message to it tests whether Redis is reachable."""
 ANNOUNCE_TIMEOUT: Final = 0.3
 """Seconds allowed for an announcement. This is short so as not to delay a renewal or a stop."""
-RETRY: Final = 1.0
+RETRY_DELAY: Final = 1.0
 """Seconds to wait before subscribing again after the channel layer has failed."""
 
 
@@ -61,7 +61,7 @@ async def _join(layer: RedisPubSubChannelLayer, outage: RedisOutage) -> str:
             await layer.group_add(GROUP, channel)
         except (RedisError, OSError) as error:
             outage.fail(error)
-            await asyncio.sleep(RETRY)
+            await asyncio.sleep(RETRY_DELAY)
         else:
             outage.recover()
             return channel

@@ -19,7 +19,7 @@ from django.utils.module_loading import import_string
 from gossip.conf import NodeSettings
 from gossip.conf.backends import NODE_CACHE, channel_layer_of, node_cache_of
 
-CLOSE_WITHIN: Final = 0.3
+SHUTDOWN_TIMEOUT: Final = 0.3
 """Seconds allowed for closing the layer. A hanging Redis never responds to a TLS shutdown."""
 
 
@@ -39,7 +39,7 @@ async def open_layer(settings: NodeSettings) -> AsyncIterator[Any]:
         yield layer
     finally:
         with suppress(RedisError, OSError):
-            async with asyncio.timeout(CLOSE_WITHIN):
+            async with asyncio.timeout(SHUTDOWN_TIMEOUT):
                 await layer.flush()
 
 

@@ -11,7 +11,7 @@ from redis.sentinel import Sentinel, SentinelConnectionPool
 
 from gossip.rpc.snapshot import EncodedMembers
 
-LARGEST: Final = 16 * 1024 * 1024
+MAX_CACHED_BYTES: Final = 16 * 1024 * 1024
 """The maximum size of a cached value in bytes. A snapshot of 20,000 members needs about 12 MB."""
 
 
@@ -51,9 +51,9 @@ def _as_json(value: object) -> msgspec.Raw:
 
 
 def _bounded(data: bytes) -> bytes:
-    if len(data) > LARGEST:
+    if len(data) > MAX_CACHED_BYTES:
         raise ValueError(
-            f"A value in this cache can have at most {LARGEST:,} bytes, but this one has"
+            f"A value in this cache can have at most {MAX_CACHED_BYTES:,} bytes, but this one has"
             f" {len(data):,}. Store a smaller value, or use another cache."
         )
     return data

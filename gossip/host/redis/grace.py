@@ -15,7 +15,7 @@ from typing import Final
 
 GRACE: Final = 2
 """How many lease terms the active worker has to reacquire a lease that Redis lost."""
-LEFT: Final = 1 / 3
+LOST_FRACTION: Final = 1 / 3
 """If a lease disappears with more than this fraction of its term left, Redis must have lost it.
 
 While more than this is left, a standby polls in `cautious` mode: it acquires a released lease, but
@@ -23,7 +23,7 @@ not a missing one. A healthy worker renews the lease early enough to keep the st
 This matters if Redis hangs, because a delayed poll could otherwise acquire a lease that expired
 during the hang.
 """
-RENEWED: Final = 1 / 12
+RENEWED_FRACTION: Final = 1 / 12
 """If a lease's expiry time moves by more than this fraction of a term, the lease was renewed.
 
 The holder renews its lease six times per term.
@@ -59,9 +59,9 @@ class Grace:
         Redis measured `left` at some time between `sent` and `received`. Allow for that whole
         range, so that a slow response doesn't make the next one look like a renewal.
         """
-        self.holder_lives |= sent + left - self._ends_by > RENEWED * self._term
+        self.holder_lives |= sent + left - self._ends_by > RENEWED_FRACTION * self._term
         self._ends_by = min(self._ends_by, received + left)
-        self._free_from, self._missing_since = sent + left - LEFT * self._term, None
+        self._free_from, self._missing_since = sent + left - LOST_FRACTION * self._term, None
 
     def saw_missing(self, now: float) -> None:
         """Record that the lease is missing, and that Redis accepts writes."""

@@ -159,7 +159,7 @@ class Lease:
         """
 
     @property
-    def stood_by(self) -> bool:
+    def was_standby(self) -> bool:
         """Whether this worker has been a standby, that is, has seen another one renew the lease."""
         return self._grace.holder_lives
 

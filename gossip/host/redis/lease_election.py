@@ -154,7 +154,7 @@ class LeaseElection:
                 # Check that this standby is connected to the same database as the active worker,
                 # but only after seeing that worker renew its lease. If the worker is dead, the
                 # operator may have replaced the database on purpose.
-                if self._lease.stood_by and not checked:
+                if self._lease.was_standby and not checked:
                     checked = await self._check_store()
                 with suppress(TimeoutError):
                     async with asyncio.timeout(POLL_INTERVAL):
@@ -232,8 +232,8 @@ class LeaseElection:
         )
         remote, local = self._servers = server(secret), server(secret)
         # If a web process has handed the node to its only worker, no standby has been lost.
-        stood_by = self._lease.stood_by and not self._lease.follows_web
-        standby = StandbyMonitor(self._lease, stood_by=stood_by)
+        was_standby = self._lease.was_standby and not self._lease.follows_web
+        standby = StandbyMonitor(self._lease, was_standby=was_standby)
 
         def complete(vitals: Vitals) -> Vitals:
             clients = remote.processes + local.processes
@@ -265,7 +265,7 @@ class LeaseElection:
 
     def _redis_reasons(self) -> tuple[str, ...]:
         # Wait until the lease has expired, so that one slow reply doesn't raise an alert.
-        if self._outage.lasts and not self._lease.held:
+        if self._outage.ongoing and not self._lease.held:
             return (Problem.REDIS.reason("The worker can't renew its lease in Redis."),)
         return ()
 
@@ -281,21 +281,21 @@ class LeaseElection:
 class StandbyMonitor:
     """Tracks whether the active worker has a standby.
 
-    Pass `stood_by=True` if this worker was the standby before it took over. The health check then
-    warns immediately that no standby is left, until a new one appears.
+    Pass `was_standby=True` if this worker was the standby before it took over. The health check
+    then warns immediately that no standby is left, until a new one appears.
     """
 
     def __init__(
         self,
         lease: Lease,
         *,
-        stood_by: bool = False,
+        was_standby: bool = False,
         wall: Callable[[], int] = lambda: instant().wall,
     ) -> None:
         self._lease = lease
         self._wall = wall
         self._since: int | None = None
-        self._seen = wall() if stood_by else None
+        self._seen = wall() if was_standby else None
 
     @property
     def since(self) -> int | None:

@@ -25,7 +25,7 @@ from gossip.host.redis.outage import RedisOutage
 from gossip.runtime.interfaces import TakenOver
 from gossip.runtime.tasks import cancel
 
-RENEWALS: Final = 6
+RENEWALS_PER_TERM: Final = 6
 """How many times the lease is renewed per term."""
 TRUSTED: Final = 3
 """Divide the lease term by this number to get how long an ownership check stays valid.
@@ -104,10 +104,10 @@ class LeaseGuard:
             while True:
                 await asyncio.shield(self._start_check(self._renew))
                 self._raise_if_taken_over()
-                if not (announced or self._outage.lasts):
+                if not (announced or self._outage.ongoing):
                     announced = True
                     await self._announce()
-                await asyncio.sleep(self._lease.term / RENEWALS)
+                await asyncio.sleep(self._lease.term / RENEWALS_PER_TERM)
         finally:
             await cancel(*self._checks.values())
 

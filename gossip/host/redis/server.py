@@ -23,15 +23,15 @@ from gossip.core.errors import ConfigurationError
 from gossip.host.redis.client import open_redis
 from gossip.stores.files import prepare_directory
 from gossip.utils.log import get_logger
-from gossip.utils.unix_sockets import LONGEST_PATH
+from gossip.utils.unix_sockets import MAX_PATH_BYTES
 
 SOCKET: Final = "redis.sock"
 """The name of the server's Unix socket in the data directory."""
-START_WITHIN: Final = 5.0
+START_TIMEOUT: Final = 5.0
 """Seconds to wait for the server to start, with a margin for a busy machine."""
-STOP_WITHIN: Final = 0.5
+STOP_TIMEOUT: Final = 0.5
 """Seconds between SIGTERM and SIGKILL. This is short because the server has no data to save."""
-POLL: Final = 0.02
+POLL_INTERVAL: Final = 0.02
 """Seconds between attempts to lock the directory or to ping the starting server."""
 
 _log = get_logger()
@@ -49,9 +49,9 @@ async def local_redis(data_dir: Path) -> AsyncIterator[None]:
     `data_dir` must be an absolute path. Raises `ConfigurationError` if the server can't be started.
     """
     path = data_dir / SOCKET
-    if len(str(path).encode()) > LONGEST_PATH:
+    if len(str(path).encode()) > MAX_PATH_BYTES:
         raise ConfigurationError(
-            f"The path of the Redis socket, {path}, exceeds the limit of {LONGEST_PATH} bytes."
+            f"The path of the Redis socket, {path}, exceeds the limit of {MAX_PATH_BYTES} bytes."
             " Set GOSSIP_DATA_DIR to a shorter path."
         )
     prepare_directory(data_dir)
@@ -78,7 +78,7 @@ async def _one_at_a_time(directory: Path) -> AsyncIterator[None]:
                 fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 break
             except BlockingIOError:
-                await asyncio.sleep(POLL)
+                await asyncio.sleep(POLL_INTERVAL)
         yield
     finally:
         os.close(descriptor)
@@ -99,13 +99,13 @@ async def _start(data_dir: Path) -> asyncio.subprocess.Process:
     async with AsyncExitStack() as unless_started:
         unless_started.push_async_callback(_stop, server)
         with suppress(TimeoutError):
-            async with asyncio.timeout(START_WITHIN):
+            async with asyncio.timeout(START_TIMEOUT):
                 while server.returncode is None:
                     if await _responds(data_dir):
                         _log.info("redis_started", socket=str(path), pid=server.pid)
                         unless_started.pop_all()
                         return server
-                    await asyncio.sleep(POLL)
+                    await asyncio.sleep(POLL_INTERVAL)
     raise ConfigurationError(
         f"The Redis server for {path} did not start. Run {_program()} by hand to see why, or set"
         " GOSSIP_REDIS_URL instead of using --with-redis."
@@ -116,7 +116,7 @@ async def _stop(server: asyncio.subprocess.Process) -> None:
     with suppress(ProcessLookupError):
         server.send_signal(signal.SIGTERM)
     try:
-        async with asyncio.timeout(STOP_WITHIN):
+        async with asyncio.timeout(STOP_TIMEOUT):
             await server.wait()
     except TimeoutError:
         server.kill()

@@ -33,13 +33,13 @@ POLL_INTERVAL: Final = 1.0
 """The minimum seconds between checks for changes. Each check causes at most one cache write."""
 LOCAL_POLL_INTERVAL: Final = 9.0
 """Seconds between checks for changes if the cache is in memory, and so has no other readers."""
-REFRESH: Final = 10.0
+REFRESH_INTERVAL: Final = 10.0
 """Seconds after which an unchanged snapshot is written again, in case the cache has lost it."""
-REST: Final = 100
+PAUSE_FACTOR: Final = 100
 """The pause between snapshots, as a multiple of the CPU time spent listing the members.
 
 The aim is to spend at most 1% of the event loop's time on that listing. However, the pause is never
-shorter than `POLL_INTERVAL` or longer than `REFRESH`.
+shorter than `POLL_INTERVAL` or longer than `REFRESH_INTERVAL`.
 """
 
 
@@ -100,9 +100,9 @@ async def _publish(
             members = snapshot.EncodedMembers(await engine.interface.members())
             listed = _Listed(members, now, began, thread_time() - used)
         plain = await snapshot.take(engine.interface, listed.members)
-        pause = min(max(poll, REST * listed.took), REFRESH)
+        pause = min(max(poll, PAUSE_FACTOR * listed.took), REFRESH_INTERVAL)
         if await cache.write(plain):
-            written, due = fingerprint, began + REFRESH
+            written, due = fingerprint, began + REFRESH_INTERVAL
 
 
 def _fingerprint(now: Overview) -> object:
@@ -139,7 +139,7 @@ class _Cache:
 
     def is_unreadable(self) -> bool:
         """Return True if the last read failed, or found a snapshot of another release."""
-        return self._outage.lasts or self._unusable.lasts or snapshot.is_foreign(self._plain)
+        return self._outage.ongoing or self._unusable.ongoing or snapshot.is_foreign(self._plain)
 
     async def write(self, plain: object) -> bool:
         """Store a snapshot, and return whether that worked."""

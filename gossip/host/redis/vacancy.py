@@ -33,7 +33,7 @@ from gossip.stores.rows import stored_epoch
 from gossip.utils.log import get_logger
 from gossip.utils.loopback import is_loopback
 
-LISTENS_WITHIN: Final = 10.0
+LISTEN_TIMEOUT: Final = 10.0
 """Seconds to wait for a web server of this node that has announced our port to open it.
 
 The wait is limited because that server may be in another container, which has its own ports.
@@ -71,7 +71,7 @@ class Vacancy:
             announced = presence.is_announced(settings, settings.port)
             if announced and await _is_listening(settings):
                 return True
-            patience = LISTENS_WITHIN if announced else connect.startup_timeout(settings)
+            patience = LISTEN_TIMEOUT if announced else connect.startup_timeout(settings)
             if self.worker_seen or monotonic() - began >= patience:
                 return False
             await asyncio.sleep(POLL_INTERVAL)
@@ -95,7 +95,7 @@ class Vacancy:
 
         Call this after `confirm` has returned True.
         """
-        if doubt := await in_thread(self._doubt):
+        if doubt := await in_thread(self._mismatch_reason):
             raise ConfigurationError(doubt)
 
     async def warn_of_other_data(self) -> None:
@@ -128,7 +128,7 @@ class Vacancy:
             self._last = await lease.last_worker(self._redis, prefix)
         return free
 
-    def _doubt(self) -> str:
+    def _mismatch_reason(self) -> str:
         """Return why our database may not be the node's, or "" if it is. This method blocks."""
         settings, alias = self._settings, self._settings.database_alias
         if connections[alias].vendor != "sqlite":

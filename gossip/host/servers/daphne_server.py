@@ -30,7 +30,7 @@ from twisted.internet.interfaces import ISSLTransport
 from twisted.protocols.policies import ProtocolWrapper, WrappingFactory
 from zope.interface import directlyProvides, providedBy
 
-from gossip.host.process import BACKLOG, SOCKETS, accepted_sockets
+from gossip.host.process import BACKLOG, MAX_SOCKETS, accepted_sockets
 from gossip.runtime.websocket import NOT_A_LINK, UnprovenInput, message_limit
 from gossip.utils.asgi import Application, Message
 from gossip.utils.client_identity import CONNECTION, Connection
@@ -50,7 +50,7 @@ UNREAD_WRITES: Final = 1_000
 
 The application waits while the buffer is full, so these writes are control frames, such as pongs.
 """
-RECHECK: Final = 0.02
+RECHECK_INTERVAL: Final = 0.02
 """Seconds between checks of whether a paused WebSocket's consumer has processed its backlog."""
 CLOSE_TIMEOUT: Final = 2
 """Seconds allowed for a WebSocket closing handshake.
@@ -80,7 +80,7 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
         self.ws_factory.setProtocolOptions(closeHandshakeTimeout=CLOSE_TIMEOUT)
         build = self.http_factory.buildProtocol
         sockets = WrappingFactory(self.http_factory)
-        limit = accepted_sockets(SOCKETS)
+        limit = accepted_sockets(MAX_SOCKETS)
 
         def build_guarded(address: object) -> _Socket | None:
             if len(sockets.protocols) >= limit:
@@ -139,7 +139,7 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
         if isinstance(wrapper, _Socket) and message["type"] != "websocket.close":
             await wrapper.output.has_room.wait()
             if NOT_A_LINK in message:
-                wrapper.unproven.waive()
+                wrapper.unproven.remove_limit()
             elif message["type"] == "websocket.send":
                 wrapper.unproven.count_sent()
         await super().handle_reply(protocol, message)
@@ -313,7 +313,7 @@ class _Socket(ProtocolWrapper):  # type: ignore[misc] # Twisted's types are not 
 
     def _resume_in_time(self) -> None:
         if self._consumer_is_behind():
-            asyncio.get_running_loop().call_later(RECHECK, self._resume_in_time)
+            asyncio.get_running_loop().call_later(RECHECK_INTERVAL, self._resume_in_time)
         elif self.wrappedProtocol is not None:
             self.transport.resumeProducing()
 

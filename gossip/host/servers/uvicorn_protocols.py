@@ -30,7 +30,7 @@ from gossip.utils.client_identity import Connection
 from gossip.utils.http_errors import error_json
 from gossip.utils.log import ThrottledWarnings
 
-LINKS: Final = 0.4
+MAX_LINK_FRACTION: Final = 0.4
 """The fraction of the sockets that may be WebSockets. The rest is reserved for HTTP clients.
 
 By default, this allows 1,200 WebSockets, which is more than the node's own limit on peer
@@ -39,9 +39,9 @@ server has to refuse one.
 """
 IDLE_ENOUGH: Final = 30.0
 """Seconds that a socket must be idle before a full server may close it to accept another."""
-READS: Final = 8 * 1_048_576
+READ_BUDGET: Final = 8 * 1_048_576
 """How many bytes all HTTP sockets together may read in one iteration of the event loop."""
-LONGEST_READ: Final = 262_144
+MAX_READ_BYTES: Final = 262_144
 """The maximum number of bytes in one read, which is the same as asyncio's."""
 MAX_BLOCKED: Final = 128
 """How many responses may be waiting for slow clients to read them, excluding event streams.
@@ -49,8 +49,8 @@ MAX_BLOCKED: Final = 128
 This limits memory use, because each waiting response holds on to the data that it is sending.
 """
 REQUEST_TIMEOUT: Final = 30.0
-"""Seconds that a client has to send a whole request or handshake. See also `PROGRESS`."""
-PROGRESS: Final = 65_536
+"""Seconds that a client has to send a whole request or handshake. See also `PROGRESS_BYTES`."""
+PROGRESS_BYTES: Final = 65_536
 """`REQUEST_TIMEOUT` restarts each time this many bytes of a request body have arrived.
 
 An upload as slow as 20 kbit/s therefore doesn't time out, unless the response has already begun.
@@ -112,7 +112,7 @@ class Sockets:
         """The time at which each idle keep-alive socket became idle, oldest first."""
         self._blocked: dict[Socket, None] = {}
         """The sockets whose response is waiting for the client to read, longest wait first."""
-        self._buffer = memoryview(bytearray(LONGEST_READ))
+        self._buffer = memoryview(bytearray(MAX_READ_BYTES))
         self._warnings = ThrottledWarnings()
 
     def admit(self, socket: Socket) -> bool:
@@ -124,7 +124,7 @@ class Sockets:
 
     def admit_link(self, socket: Socket) -> bool:
         """Count a socket as a WebSocket; return False if there is no room for another."""
-        if len(self._links) >= self._limit * LINKS:
+        if len(self._links) >= self._limit * MAX_LINK_FRACTION:
             return self._refuse()
         self._links.add(socket)
         return True
@@ -138,11 +138,12 @@ class Sockets:
         self._idle_since.pop(socket, None)
 
     def read_buffer(self) -> memoryview:
-        """Return a read buffer of at most `READS` bytes divided by the number of open sockets.
+        """Return a read buffer of at most `READ_BUDGET` bytes divided by the number of open
+        sockets.
 
         All sockets reuse the same memory.
         """
-        return self._buffer[: READS // max(1, len(self._open))]
+        return self._buffer[: READ_BUDGET // max(1, len(self._open))]
 
     def mark_blocked(self, socket: Socket) -> None:
         """Record that a client isn't reading. Above `MAX_BLOCKED`, drop the longest-waiting one."""
@@ -348,9 +349,9 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
                     "not_http",
                     by=self.identity.address or "?",
                     remedy=(
-                        "A client sent something other than HTTP/1.1. If it used https:// or wss://,"
-                        " change its URL to http:// or ws://, or set GOSSIP_TLS_CERT_FILE to enable"
-                        " TLS on this node."
+                        "A client sent something other than HTTP/1.1. If it used https:// or"
+                        " wss://, change its URL to http:// or ws://, or set GOSSIP_TLS_CERT_FILE"
+                        " to enable TLS on this node."
                     ),
                 )
 
@@ -371,8 +372,9 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
             self.sockets.warn(
                 "slow_upload_dropped",
                 detail=(
-                    f"The node disconnected a client that sent fewer than {PROGRESS:,} bytes of its"
-                    f" request in {REQUEST_TIMEOUT:g} seconds. Check that client's connection."
+                    f"The node disconnected a client that sent fewer than {PROGRESS_BYTES:,} bytes"
+                    f" of its request in {REQUEST_TIMEOUT:g} seconds. Check that client's"
+                    " connection."
                 ),
             )
             self._send_refusal(HTTPStatus.REQUEST_TIMEOUT)
@@ -406,7 +408,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         self._progress += len(body)
         # Don't extend the deadline once the response has started. The rest of a rejected body has
         # no size limit, so the client could keep sending forever.
-        if self._progress >= PROGRESS and not self.answered:
+        if self._progress >= PROGRESS_BYTES and not self.answered:
             self._progress = 0
             self.socket.clear_deadline()
             self.socket.set_deadline(REQUEST_TIMEOUT, self._time_out)

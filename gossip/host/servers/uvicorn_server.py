@@ -18,7 +18,7 @@ from uvicorn.protocols.utils import ClientDisconnected
 from gossip.conf import NodeSettings
 from gossip.core.errors import ConfigurationError, GossipError
 from gossip.host import presence
-from gossip.host.process import BACKLOG, SOCKETS, accepted_sockets
+from gossip.host.process import BACKLOG, MAX_SOCKETS, accepted_sockets
 from gossip.host.servers.uvicorn_protocols import (
     CLOSE_TIMEOUT,
     HttpProtocol,
@@ -33,7 +33,7 @@ from gossip.utils.client_identity import CONNECTION
 from gossip.utils.http_errors import error_json
 from gossip.utils.log import get_logger
 
-STARTS: Final = 64
+MAX_REQUEST_STARTS: Final = 64
 """How many GET requests may start in one iteration of the event loop.
 
 Each builds a response in memory. If a response is dropped because its client doesn't read, that
@@ -47,7 +47,7 @@ arrives while we close the connection is lost.
 """
 STALLED: Final = 60
 """Seconds after which the kernel drops a client that isn't reading. This works only on Linux."""
-CLOSE_WITHIN: Final = 0.5
+SHUTDOWN_TIMEOUT: Final = 0.5
 """Seconds to finish pending requests once the node has stopped."""
 
 _SERVER: Final = b"server", b"uvicorn"
@@ -77,7 +77,7 @@ async def serve(application: Application, settings: NodeSettings) -> AsyncIterat
         yield
     finally:
         server.stopping.set()
-        await asyncio.wait([serving], timeout=CLOSE_WITHIN)
+        await asyncio.wait([serving], timeout=SHUTDOWN_TIMEOUT)
         serving.cancel()
         await following.stop()
 
@@ -85,7 +85,9 @@ async def serve(application: Application, settings: NodeSettings) -> AsyncIterat
 def _config(
     application: Application, settings: NodeSettings, tls: FollowedTls | None
 ) -> uvicorn.Config:
-    http: Any = partial(HttpProtocol, Sockets(accepted_sockets(SOCKETS), settings.admission), tls)
+    http: Any = partial(
+        HttpProtocol, Sockets(accepted_sockets(MAX_SOCKETS), settings.admission), tls
+    )
     return uvicorn.Config(
         RequestGuard(application),
         http=http,
@@ -126,7 +128,7 @@ class RequestGuard:
 
     def __init__(self, application: Application) -> None:
         self._application = application
-        self._starts = asyncio.Semaphore(STARTS)
+        self._starts = asyncio.Semaphore(MAX_REQUEST_STARTS)
         self._started = 0
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -189,7 +191,7 @@ class RequestGuard:
                 # Set a deadline, or uvicorn would wait forever for a peer that doesn't read.
                 socket.set_deadline(CLOSE_TIMEOUT)
             elif NOT_A_LINK in message:
-                socket.unproven.waive()
+                socket.unproven.remove_limit()
             elif message["type"] == "websocket.send":
                 socket.unproven.count_sent()
             await send(message)

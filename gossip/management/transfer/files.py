@@ -13,7 +13,7 @@ from typing import BinaryIO, Final, NamedTuple
 
 from gossip.core.errors import GossipError
 from gossip.core.limits import Limits
-from gossip.core.replica.entries import MOST_AHEAD, Entry
+from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
 from gossip.formats.detection import Format
 from gossip.formats.json_scanner import ArchiveFault
 from gossip.formats.reading import Reader
@@ -47,7 +47,7 @@ _FORMAT_NAMES: Final = {
     Format.STATE: "an answer of /gossip/state",
     Format.CONSUL: "an export of Consul",
 }
-_PART: Final = 1_000_000
+_CHUNK_LENGTH: Final = 1_000_000
 """Long lines are read in chunks of this many characters."""
 
 
@@ -80,7 +80,7 @@ def _plan(file: str, options: Options, spool: Spool) -> ImportPlan:
         if file != STDIO and (database := database_of(Path(file))):
             plan = _of_backup(database, options, spool)
         else:
-            with _reading(file) as source, closing(lines(source, _PART)) as parts:
+            with _reading(file) as source, closing(lines(source, _CHUNK_LENGTH)) as parts:
                 plan = _of_text(parts, options, spool)
     except (ArchiveFault, Undecodable) as fault:
         raise GossipError(f"Nothing was imported from {source_name}. {_sentence(fault)}") from fault
@@ -110,7 +110,7 @@ def _of_backup(database: Path, options: Options, spool: Spool) -> ImportPlan:
 
 
 def _of_text(parts: Iterable[bytes], options: Options, spool: Spool) -> ImportPlan:
-    latest = int(time.time() * 1_000) + MOST_AHEAD
+    latest = int(time.time() * 1_000) + MAX_VERSION_LEAD
     reader = Reader(parts, Limits(), latest, known=options.format, prefix=options.prefix)
     merges = reader.format is Format.EXPORT and not (options.restore or options.overwrite)
     plan = ImportPlan(spool, options, _FORMAT_NAMES[reader.format], merges=merges)

@@ -19,7 +19,7 @@ from gossip.sim.history import (
     WriteCompleted,
     WriteInvoked,
 )
-from gossip.sim.judge.faults import STOPS_WITHIN, Faults
+from gossip.sim.judge.faults import EXIT_TIMEOUT, Faults
 from gossip.sim.judge.memory import Memory
 from gossip.sim.judge.writes import KeyWrites, Knowledge, TrackedWrite
 
@@ -147,7 +147,7 @@ class CheckerState:
         node, memories = fault.node, self.memories[fault.node]
         if fault.kind in (FaultKind.KILLED, FaultKind.STOPPED):
             self.running.pop(node, None)
-            closed = fault.at + STOPS_WITHIN
+            closed = fault.at + EXIT_TIMEOUT
             if fault.kind is FaultKind.KILLED or self.faults.during(
                 node, fault.at, closed, *_HELD_UP
             ):

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from gossip.core.effects import NoticeKind
 from gossip.sim.history import FaultKind, InjectedFault, Logged, Observation, WriteCompleted
 from gossip.sim.judge.checker_state import CheckerState
-from gossip.sim.judge.faults import STOPS_WITHIN
+from gossip.sim.judge.faults import EXIT_TIMEOUT
 from gossip.sim.judge.writes import Knowledge
 
 
@@ -56,7 +56,7 @@ class CopyChecker:
                 self._promises = [
                     each
                     for each in self._promises
-                    if (each.kind, each.node) != stop or each.at < record.at - STOPS_WITHIN
+                    if (each.kind, each.node) != stop or each.at < record.at - EXIT_TIMEOUT
                 ]
 
     def finish(self) -> None:
@@ -104,7 +104,7 @@ class CopyChecker:
         - It listed no other members, and didn't mark its responses as stale.
         """
         state, faults, node = self._state, self._state.faults, stop.node
-        span = stop.at, min(stop.until, stop.at + STOPS_WITHIN)
+        span = stop.at, min(stop.until, stop.at + EXIT_TIMEOUT)
         health = state.health.get(node)
         if health is None or (health.alone and health.stale is None):
             return False

@@ -7,7 +7,7 @@ from math import inf
 from gossip.sim.history import FaultKind, InjectedFault, Observation, ProcessStarted
 
 DOWN = (FaultKind.KILLED, FaultKind.STOPPED)
-STOPS_WITHIN = 5.0
+EXIT_TIMEOUT = 5.0
 """The longest time, in seconds, that a process may take to end after it is asked to stop."""
 _BLIP = 1.0
 """A partition of up to this many seconds is assumed to leave connections open."""
@@ -17,7 +17,7 @@ _REMEMBERED = 90.0
 """Seconds for which old samples of a peer's wrong clock may still affect a node's time estimate,
 after the peer's clock has been corrected.
 """
-_RETRY = 5.0
+_RETRY_DELAY = 5.0
 """Seconds that a journal may wait before it tries a failed disk again."""
 
 
@@ -96,7 +96,7 @@ class Faults:
         """
         while held_up := [
             fault.at
-            for fault in self.during(node, at - _RETRY, at, FaultKind.DISK, FaultKind.STALLED)
+            for fault in self.during(node, at - _RETRY_DELAY, at, FaultKind.DISK, FaultKind.STALLED)
             if fault.at < at
         ]:
             at = min(held_up)

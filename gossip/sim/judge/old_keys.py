@@ -16,7 +16,7 @@ from gossip.core.effects import NoticeKind
 from gossip.sim.history import FaultKind, Logged, Observation, Read
 from gossip.sim.judge.checker_state import CheckerState, Finding
 
-_LOGGED_WITHIN = 1.0
+_MAX_LOG_DELAY = 1.0
 """Seconds that a node may take to log a warning after it accepts a possibly deleted key.
 
 The node collects such keys for this long, and then lists up to 20 in each warning.
@@ -70,7 +70,7 @@ class OldKeyChecker:
         write = state.writes[key].by_value.get(value)
         if write is None or not write.bit & state.memories[node][key].now.old:
             return
-        span = absent_at, state.now + _LOGGED_WITHIN
+        span = absent_at, state.now + _MAX_LOG_DELAY
         if write.invoked.ttl is not None and faults.during(node, *span, FaultKind.CLOCK):
             # An expired key reappears when the clock is set back. Nodes don't warn about that.
             return

@@ -49,7 +49,7 @@ from gossip.sim.history import (
     WriteInvoked,
 )
 from gossip.sim.judge.checker_state import INCOMPLETE, CheckerState, is_complete
-from gossip.sim.judge.faults import DOWN, STOPS_WITHIN
+from gossip.sim.judge.faults import DOWN, EXIT_TIMEOUT
 from gossip.sim.judge.writes import Knowledge, TrackedWrite
 
 _OTHERS_WAIT = 60.0
@@ -385,7 +385,7 @@ class ReadChecker:
         that every candidate peer had. Nothing is required if the node was allowed to bootstrap a
         new cluster.
         """
-        if self._may_found(node):
+        if self._may_bootstrap(node):
             return Knowledge()
         peers = [peer for peer in self._faults.nodes if peer not in self._new]
         return self._offered(node, key, peers, self._began[node].at)
@@ -401,7 +401,7 @@ class ReadChecker:
             peer
             for peer in peers
             if not any(
-                fault.at < began - STOPS_WITHIN and fault.until > state.now
+                fault.at < began - EXIT_TIMEOUT and fault.until > state.now
                 for fault in self._faults.during(peer, began, state.now, *DOWN)
             )
         ] or peers
@@ -411,7 +411,7 @@ class ReadChecker:
         evicted = state.memories[node][key].evicted_at >= began
         return Knowledge(old=offered.old) if evicted else offered
 
-    def _may_found(self, node: str) -> bool:
+    def _may_bootstrap(self, node: str) -> bool:
         """Return whether a new node was allowed to bootstrap a new cluster.
 
         That is allowed if none of its bootstrap peers has the cluster's data. It is also allowed

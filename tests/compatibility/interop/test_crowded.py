@@ -21,7 +21,7 @@ KEEPING = """
 from gossip.core.members import overlay
 from gossipnode.settings import *
 
-overlay.SETTLED = float("inf")
+overlay.SETTLED_AGE = float("inf")
 """
 
 

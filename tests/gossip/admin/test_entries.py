@@ -20,7 +20,7 @@ from gossip import services
 from gossip.admin import changelist
 from gossip.admin.changelist import MAX_ROWS
 from gossip.admin.entry_list import EntryList
-from gossip.admin.login_limit import ATTEMPTS, LoginLimit
+from gossip.admin.login_limit import MAX_ATTEMPTS, LoginLimit
 from gossip.core.errors import WriteRefused
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW
@@ -136,7 +136,7 @@ def test_search_ignores_case_and_decodes_unicode_escapes(client: Client) -> None
 def test_search_with_too_many_case_variants_warns_and_is_case_sensitive(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(changelist, "JUMPS", 2)
+    monkeypatch.setattr(changelist, "MAX_CASE_QUERIES", 2)
     upsert_entries("default", [Entry(key, 1, b"1") for key in ("AB", "Ab", "aB", "ab")])
     assert "search is case-sensitive" in listed(client, "?q=aB")[0]
     assert keys_of(client, "?q=aB") == ["aB"]
@@ -427,7 +427,7 @@ def test_wrong_password_from_logged_in_user_counts_towards_login_limit(
     # `admin.site` is a lazy proxy. Undoing a patch of the proxy would delete the real attribute.
     monkeypatch.setattr(admin.site.login.__self__, "login_limit", LoginLimit())
     guess = {"username": "root", "password": "wrong"}
-    *guesses, refused = (client.post("/admin/login/", guess) for _ in range(ATTEMPTS + 1))
+    *guesses, refused = (client.post("/admin/login/", guess) for _ in range(MAX_ATTEMPTS + 1))
     assert {answer.status_code for answer in guesses} == {200}
     assert refused.status_code == 429
     assert int(refused.headers["Retry-After"]) > 0

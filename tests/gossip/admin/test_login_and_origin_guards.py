@@ -17,7 +17,7 @@ from django.test import override_settings
 from django.urls import path
 from django.utils import translation
 
-from gossip.admin.login_limit import ATTEMPTS, LoginLimit
+from gossip.admin.login_limit import MAX_ATTEMPTS, LoginLimit
 from gossip.api.handler import ApiHandler
 from gossip.project.routers import long_path
 from gossip.urls import admin_urls
@@ -104,19 +104,19 @@ async def test_simultaneous_logins_cannot_exceed_limit(web, settings, monkeypatc
     settings.AUTHENTICATION_BACKENDS = [f"{__name__}.SlowBackend"]
     monkeypatch.setattr(SlowBackend, "checked", [], raising=False)
     monkeypatch.setattr(SlowBackend, "finish", threading.Event(), raising=False)
-    logins = [asyncio.create_task(log_in(web, "/de/admin/")) for _ in range(2 * ATTEMPTS)]
+    logins = [asyncio.create_task(log_in(web, "/de/admin/")) for _ in range(2 * MAX_ATTEMPTS)]
     await until(
         lambda: len(SlowBackend.checked) + sum(login.done() for login in logins) >= len(logins)
     )
     SlowBackend.finish.set()
-    assert sorted(await asyncio.gather(*logins)) == [200] * ATTEMPTS + [429] * ATTEMPTS
-    assert len(SlowBackend.checked) == ATTEMPTS
+    assert sorted(await asyncio.gather(*logins)) == [200] * MAX_ATTEMPTS + [429] * MAX_ATTEMPTS
+    assert len(SlowBackend.checked) == MAX_ATTEMPTS
 
 
 @both_paths
 async def test_failed_login_counts_once_and_successful_login_does_not_count(web, root):
     await User.objects.acreate_superuser("admin", password="correct")
-    assert {await log_in(web, root) for _ in range(ATTEMPTS - 1)} == {200}
+    assert {await log_in(web, root) for _ in range(MAX_ATTEMPTS - 1)} == {200}
     assert await log_in(web, root, "correct") == 302
     assert [await log_in(web, root), await log_in(web, root, "correct")] == [200, 429]
 
@@ -124,7 +124,7 @@ async def test_failed_login_counts_once_and_successful_login_does_not_count(web,
 @both_paths
 async def test_login_limit_counts_each_client_behind_local_proxy_separately(web, root):
     guesser, other = ({"X-Forwarded-For": address} for address in ("192.0.2.1", "192.0.2.2"))
-    for _ in range(ATTEMPTS):
+    for _ in range(MAX_ATTEMPTS):
         assert await log_in(web, root, headers=guesser) == 200
     for each in ("/admin/", "/de/admin/"):
         assert await log_in(web, each, headers=guesser) == 429
@@ -152,7 +152,7 @@ async def test_admin_follows_x_frame_options_setting(web, root, settings):
 
 async def test_login_limit_response_shows_forwarded_address_as_plain_text(web):
     headers = {"X-Forwarded-For": "<b>client</b>"}
-    for _ in range(ATTEMPTS):
+    for _ in range(MAX_ATTEMPTS):
         await log_in(web, "/admin/", headers=headers)
     refused = await web.post("/admin/login/", headers=headers)
     assert "Too many failed logins from <b>client</b>" in refused.text

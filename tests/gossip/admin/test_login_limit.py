@@ -3,9 +3,9 @@
 import pytest
 
 from gossip.admin.login_limit import (
-    ADDRESSES,
-    ATTEMPTS,
-    PROXY_ATTEMPTS,
+    MAX_ADDRESSES,
+    MAX_ATTEMPTS,
+    MAX_PROXY_ATTEMPTS,
     WINDOW,
     LoginLimit,
     TooManyAttempts,
@@ -24,12 +24,12 @@ def try_login(limit, client, proxy=None):
 
 def test_limit_blocks_only_failing_address_until_oldest_attempt_expires():
     limit = LoginLimit(clock := Clock())
-    for _ in range(ATTEMPTS):
+    for _ in range(MAX_ATTEMPTS):
         assert try_login(limit, "a") == 0
         clock.now += 1
-    assert try_login(limit, "a") == WINDOW - ATTEMPTS
+    assert try_login(limit, "a") == WINDOW - MAX_ATTEMPTS
     assert try_login(limit, "b") == 0
-    clock.now += WINDOW - ATTEMPTS
+    clock.now += WINDOW - MAX_ATTEMPTS
     assert try_login(limit, "a") == 0
     assert try_login(limit, "a") == 1
 
@@ -38,7 +38,7 @@ def test_successful_login_does_not_reset_earlier_failures():
     limit = LoginLimit(clock := Clock())
     successful = limit.count("a", "a")
     clock.now += 100
-    for _ in range(ATTEMPTS - 1):
+    for _ in range(MAX_ATTEMPTS - 1):
         limit.count("a", "a")
     limit.take_back(successful)
     assert [try_login(limit, "a"), try_login(limit, "a")] == [0, WINDOW]
@@ -46,17 +46,17 @@ def test_successful_login_does_not_reset_earlier_failures():
 
 def test_login_limit_shared_by_clients_of_proxy_ignores_successful_and_blocked_logins():
     limit = LoginLimit(Clock())
-    for _ in range(PROXY_ATTEMPTS):
+    for _ in range(MAX_PROXY_ATTEMPTS):
         limit.take_back(limit.count("user", "proxy"))
         try_login(limit, "guesser", "proxy")
-    for number in range(PROXY_ATTEMPTS - ATTEMPTS):
+    for number in range(MAX_PROXY_ATTEMPTS - MAX_ATTEMPTS):
         assert try_login(limit, f"client {number}", "proxy") == 0
     assert try_login(limit, "user", "proxy") == WINDOW
 
 
 def test_ipv6_network_counts_as_one_address():
     limit = LoginLimit()
-    for number in range(ATTEMPTS):
+    for number in range(MAX_ATTEMPTS):
         try_login(limit, f"2001:db8::{number:x}")
         try_login(limit, f"192.0.2.{number}")
     assert try_login(limit, "2001:db8::ffff") > 0
@@ -67,8 +67,8 @@ def test_ipv6_network_counts_as_one_address():
 @pytest.mark.slow
 def test_oldest_address_is_forgotten_when_table_is_full():
     limit = LoginLimit()
-    attempts = [limit.count("first", "first") for _ in range(ATTEMPTS)]
-    for number in range(ADDRESSES - 1):
+    attempts = [limit.count("first", "first") for _ in range(MAX_ATTEMPTS)]
+    for number in range(MAX_ADDRESSES - 1):
         try_login(limit, f"{number}")
     with pytest.raises(TooManyAttempts):
         limit.count("first", "first")
@@ -80,7 +80,7 @@ def test_oldest_address_is_forgotten_when_table_is_full():
 
 def test_ipv4_clients_of_dual_stack_socket_are_counted_separately():
     limit = LoginLimit(Clock())
-    for _ in range(ATTEMPTS):
+    for _ in range(MAX_ATTEMPTS):
         assert try_login(limit, "::ffff:192.0.2.1") == 0
     assert try_login(limit, "::ffff:192.0.2.2") == 0
     assert try_login(limit, "::1") == 0

@@ -4,13 +4,13 @@ import pytest
 from django.contrib import admin
 from django.test import Client
 
-from gossip.admin.login_limit import ATTEMPTS, LoginLimit
+from gossip.admin.login_limit import MAX_ATTEMPTS, LoginLimit
 
 
 @pytest.mark.django_db
 def test_login_page_opens_after_limit_is_reached(monkeypatch):
     monkeypatch.setattr(admin.site, "login_limit", limit := LoginLimit())
-    for _ in range(ATTEMPTS):
+    for _ in range(MAX_ATTEMPTS):
         limit.count("127.0.0.1", "127.0.0.1")
     client = Client(headers={"host": "localhost"})
     assert client.post("/admin/login/").status_code == 429

@@ -8,13 +8,13 @@ import pytest
 from django.core.handlers.asgi import ASGIHandler
 
 from gossip.api import throttling
-from gossip.api.handler import BODIES, ApiHandler
+from gossip.api.handler import MAX_UPLOAD_BYTES, ApiHandler
 from gossip.project.routers import long_path
 from tests.support.fakes.asgi import ask, scope
 from tests.support.waiting import DEADLINE, until
 
 JSON = {"content-type": "application/json"}
-LARGE = "x" * 2 * throttling.SMALL
+LARGE = "x" * 2 * throttling.SMALL_BODY_BYTES
 WRITE = {"key": "k", "value": LARGE}
 
 
@@ -50,7 +50,7 @@ async def test_disconnect_drops_queued_request_and_frees_queue(fake, handler, me
             await until(lambda: queue.lock._waiters)
             disconnect()
             await task
-        assert (queue.size, api.budget.left, await fake.held()) == (0, BODIES, [])
+        assert (queue.size, api.budget.left, await fake.held()) == (0, MAX_UPLOAD_BYTES, [])
         again = await ask(application, scope(method, path, headers=JSON), json.dumps(body).encode())
     assert again.status < 300
 

@@ -9,7 +9,7 @@ from django.core.handlers.asgi import ASGIHandler
 
 from gossip.api.handler import ApiHandler
 from gossip.api.parsers import MAX_BODY
-from gossip.api.uploads import LINGER_BYTES, SMALL
+from gossip.api.uploads import LINGER_BYTES, SMALL_BODY_BYTES
 from gossip.core.replica.entries import Entry
 from gossip.utils.asgi import Message
 from tests.support.clients.error_bodies import error_body
@@ -80,7 +80,7 @@ async def test_discarding_endless_body_stops_at_byte_limit(fake: FakeNode) -> No
 async def test_413_response_completes_even_if_declared_body_never_arrives(
     fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("gossip.api.uploads.LINGER", 0)
+    monkeypatch.setattr("gossip.api.uploads.LINGER_TIME", 0)
     client = Upload(0)
     request = scope("POST", b"/gossip/data", headers={"content-length": str(MAX_BODY + 1)})
     async with asyncio.timeout(DEADLINE):
@@ -167,15 +167,15 @@ async def test_request_cancelled_at_server_shutdown_gets_503(
 async def test_only_small_bodies_are_accepted_while_other_uploads_fill_memory_limit(
     fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("gossip.api.handler.BODIES", 100_000 - SMALL)
+    monkeypatch.setattr("gossip.api.handler.MAX_UPLOAD_BYTES", 100_000 - SMALL_BODY_BYTES)
     handler, request = ApiHandler(), scope("PUT", b"/gossip/data/k", headers=JSON)
     incoming: asyncio.Queue[Message] = asyncio.Queue()
     incoming.put_nowait({"type": "http.request", "body": bytes(100_000), "more_body": True})
     stalled = asyncio.create_task(handler(request, incoming.get, Upload(0).send))
     await until(incoming.empty)
-    refused = await ask(handler, request, b"1".ljust(SMALL + 1))
+    refused = await ask(handler, request, b"1".ljust(SMALL_BODY_BYTES + 1))
     assert (refused.status, refused.headers["retry-after"]) == (503, "1")
-    assert (await ask(handler, request, b"1".ljust(SMALL))).status == 201
+    assert (await ask(handler, request, b"1".ljust(SMALL_BODY_BYTES))).status == 201
     incoming.put_nowait({"type": "http.disconnect"})
     await stalled
     for _ in range(2):

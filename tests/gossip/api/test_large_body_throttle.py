@@ -17,8 +17,10 @@ async def test_large_requests_yield_to_other_tasks_and_small_requests_are_not_th
         order.append(name)
         asyncio.get_running_loop().call_soon(order.append, f"after {name}")
 
-    large = throttling.SMALL + 1
-    await asyncio.gather(request("a", large), request("b", large), request("c", throttling.SMALL))
+    large = throttling.SMALL_BODY_BYTES + 1
+    await asyncio.gather(
+        request("a", large), request("b", large), request("c", throttling.SMALL_BODY_BYTES)
+    )
     assert order == ["a", "c", "after a", "after c", "b", "after b"]
 
 
@@ -26,9 +28,9 @@ async def test_request_is_refused_as_overloaded_if_throttled_for_too_long(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(throttling, "THROTTLE_TIMEOUT", 0)
-    await throttling.throttle(throttling.SMALL + 1, SendRefused)
+    await throttling.throttle(throttling.SMALL_BODY_BYTES + 1, SendRefused)
     with pytest.raises(SendRefused) as refusal:
-        await throttling.throttle(throttling.SMALL + 1, SendRefused)
+        await throttling.throttle(throttling.SMALL_BODY_BYTES + 1, SendRefused)
     assert refusal.value.reason == "overloaded"
 
 
@@ -41,7 +43,7 @@ async def test_large_batch_gets_503_and_writes_nothing_after_throttle_timeout(
     monkeypatch.setattr(throttling, "THROTTLE_TIMEOUT", 0)
 
     async def post(key: str) -> httpx.Response:
-        large = {"key": key, "value": "x" * throttling.SMALL, **item}
+        large = {"key": key, "value": "x" * throttling.SMALL_BODY_BYTES, **item}
         return await client.post("/gossip/batch", json={field: [large]})
 
     first, second = await asyncio.gather(post("a"), post("b"))

@@ -8,7 +8,7 @@ import pytest
 from gossip import services
 from gossip.api.urls import VIEWS
 from gossip.core.replica.entries import Entry
-from gossip.core.wire.export_lines import MOST_OTHERS
+from gossip.core.wire.export_lines import MAX_UNKNOWN_FIELDS
 from tests.support.fakes.fake_node import NOW, FakeNode
 
 pytestmark = pytest.mark.slow
@@ -135,7 +135,9 @@ async def test_harmless_duplicate_query_parameters_are_accepted(
     assert (await client.get(f"/gossip/{path}")).is_success
 
 
-@pytest.mark.parametrize(("count", "status"), [(MOST_OTHERS, 200), (MOST_OTHERS + 1, 400)])
+@pytest.mark.parametrize(
+    ("count", "status"), [(MAX_UNKNOWN_FIELDS, 200), (MAX_UNKNOWN_FIELDS + 1, 400)]
+)
 async def test_merged_entry_may_have_limited_number_of_unknown_fields(
     client: httpx.AsyncClient, count: int, status: int
 ) -> None:

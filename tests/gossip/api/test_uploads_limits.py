@@ -2,7 +2,7 @@
 
 import asyncio
 
-from gossip.api.uploads import SMALL, Upload, UploadBudget
+from gossip.api.uploads import SMALL_BODY_BYTES, Upload, UploadBudget
 from tests.support.fakes.asgi import scope
 
 DISCONNECT = {"type": "http.disconnect"}
@@ -34,7 +34,9 @@ async def test_chunked_body_is_refused_one_byte_above_limit():
 
 async def test_body_above_shared_budget_is_refused_and_frees_its_share():
     budget = UploadBudget(10)
-    with Upload(scope("POST", b"/"), arriving(SMALL + 10, 1).get, 2 * SMALL, budget) as upload:
+    with Upload(
+        scope("POST", b"/"), arriving(SMALL_BODY_BYTES + 10, 1).get, 2 * SMALL_BODY_BYTES, budget
+    ) as upload:
         await upload.receive()
         assert budget.left == 0
         assert await upload.receive() == DISCONNECT

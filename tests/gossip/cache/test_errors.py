@@ -104,7 +104,7 @@ async def test_sync_writes_in_node_event_loop_raise_runtime_error(
 async def test_incr_gives_up_after_max_conflicting_attempts(
     fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(writes, "ATTEMPTS", 3)
+    monkeypatch.setattr(writes, "MAX_ATTEMPTS", 3)
     await cache.aset("k", 1)
     fake.refusal = services.WriteRefused("condition")
     with pytest.raises(services.WriteRefused, match="failed 3 times, because other writes"):

@@ -45,7 +45,7 @@ def test_node_with_corrupt_data_returns_cache_hits_but_raises_for_misses(
 ) -> None:
     cache = GossipCache("", {})
     cache.set("k", 1)
-    monkeypatch.setattr(ResettableNode, "unsure", lambda *_: "damaged")
+    monkeypatch.setattr(ResettableNode, "why_key_may_exist", lambda *_: "damaged")
     assert cache.get("k") == 1
     with pytest.raises(services.Unavailable):
         cache.get("absent")
@@ -55,7 +55,7 @@ class Empty(ScriptedNode):
     def get(self, key: str) -> None:
         self.while_read()
 
-    def unsure(self, key: str | None = None) -> None:
+    def why_key_may_exist(self, key: str | None = None) -> None:
         return None
 
     def while_read(self) -> None:

@@ -7,14 +7,14 @@ import pytest
 
 from gossip.conf import load
 from gossip.conf.admission_files import (
-    KEYS,
+    MAX_KEYS,
     MEMBERS,
     AdmissionFiles,
     member_line,
     startup_warnings,
 )
 from gossip.conf.cluster_key import new_key, read_key, write_key
-from gossip.conf.followed_files import LONGEST
+from gossip.conf.followed_files import MAX_TEXT_SIZE
 from gossip.core.errors import ConfigurationError
 from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
 from gossip.stores.identity import resolve
@@ -127,10 +127,10 @@ NO_KEYS = [
     ("correct horse battery staple", "Line 1 isn't a valid cluster key"),
     (f"{OLD}\n".encode() + b"\xff\n", "The file can't be decoded, because line 2 is not UTF-8"),
     (
-        "\n".join(write_key(new_key()) for _ in range(KEYS + 1)),
-        f"Line {KEYS + 1} exceeds the limit of {KEYS} cluster keys",
+        "\n".join(write_key(new_key()) for _ in range(MAX_KEYS + 1)),
+        f"Line {MAX_KEYS + 1} exceeds the limit of {MAX_KEYS} cluster keys",
     ),
-    ("\n" * (LONGEST + 1), "The file is larger than the limit of 16,777,216 bytes"),
+    ("\n" * (MAX_TEXT_SIZE + 1), "The file is larger than the limit of 16,777,216 bytes"),
 ]
 
 
@@ -180,12 +180,12 @@ def test_invalid_members_file_is_rejected_with_reason(
 
 @pytest.mark.slow
 def test_files_accept_maximum_number_of_keys_and_members(operator: Operator) -> None:
-    operator.writes_keys("\n".join(write_key(new_key()) for _ in range(KEYS)))
+    operator.writes_keys("\n".join(write_key(new_key()) for _ in range(MAX_KEYS)))
     operator.writes_members(
         "\n".join(f"{number:0256} {NODE_KEY} # of somebody" for number in range(MEMBERS))
     )
     found = operator.rules()
-    assert len(found.keys) == KEYS
+    assert len(found.keys) == MAX_KEYS
     assert len(found.members or ()) == MEMBERS
 
 

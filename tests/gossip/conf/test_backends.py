@@ -21,7 +21,7 @@ from gossip.conf import NodeSettings, load
 from gossip.conf.backends import caches_of, channel_layer_of
 from gossip.core.errors import ConfigurationError
 from gossip.host.redis.backends import node_cache, open_layer, reconfigure
-from gossip.host.redis.cache import LARGEST
+from gossip.host.redis.cache import MAX_CACHED_BYTES
 from tests.support.network.tls_proxy import tls_before
 from tests.support.servers.certificate import certified
 from tests.support.servers.redis_server import Valkey, replicated, valkey
@@ -139,7 +139,7 @@ async def test_cache_and_channel_layer_work_after_sentinel_failover(tmp_path: Pa
 
 @pytest.mark.slow
 async def test_subscription_reconnects_if_redis_freezes_but_not_if_idle(tmp_path, monkeypatch):
-    monkeypatch.setattr("gossip.conf.redis_connections.SILENCE", 0.5)
+    monkeypatch.setattr("gossip.conf.redis_connections.PING_AFTER", 0.5)
     monkeypatch.setattr("gossip.conf.redis_connections.POLL_TIMEOUT", 0.1)
 
     def subscribers(server):
@@ -208,7 +208,7 @@ def test_node_cache_stores_json_and_rejects_pickle(server: Valkey) -> None:
     cache.set_many({"text": "1", "number": 1})
     assert server.call("GET", "{gossip}:cache:1:text") == b'"1"'
     assert (cache.get("text"), cache.incr("number")) == ("1", 2)
-    for wrong in pickle.dumps({}), b'"' + b"x" * (LARGEST - 1) + b'"':
+    for wrong in pickle.dumps({}), b'"' + b"x" * (MAX_CACHED_BYTES - 1) + b'"':
         server.call("SET", "{gossip}:cache:1:text", wrong)
         with pytest.raises(ValueError, match=r"malformed|at most"):
             cache.get("text")

@@ -39,7 +39,7 @@ async def waiting(
     index = (await client.get(where)).headers[INDEX]
     tasks = [asyncio.create_task(client.get(f"{where}&index={index}")) for _ in range(count)]
     await until(lambda: fake.watch_counts.watching == count)
-    done, _ = await asyncio.wait(tasks, timeout=3 * blocking.PAUSE)
+    done, _ = await asyncio.wait(tasks, timeout=3 * blocking.BATCH_DELAY)
     assert not done
     return tasks
 
@@ -50,7 +50,7 @@ async def test_blocking_query_keeps_waiting_if_change_does_not_affect_response(
     fake.hold(Entry("a/1", 5, b"1"))
     [task] = await waiting(client, fake, "/v1/kv/a/?keys")
     fake.hold(Entry("a/1", 6, b"2"), Entry("b", 6, b"2"), Entry("a/gone", 6, None))
-    assert not (await asyncio.wait([task], timeout=3 * blocking.PAUSE))[0]
+    assert not (await asyncio.wait([task], timeout=3 * blocking.BATCH_DELAY))[0]
     fake.hold(Entry("a/2", 1, b"1"))
     assert (await task).json() == ["a/1", "a/2"]
 
@@ -76,7 +76,7 @@ async def test_blocking_query_for_key_names_is_not_rerun_when_only_values_change
     [task] = await waiting(client, fake, f"/v1/kv/?{options}")
     steps = count_steps(fake, monkeypatch)
     fake.hold(*(Entry(key, 6, b"2") for key in ("a/1", "bc", 'd\n"e"\n')))
-    await asyncio.wait([task], timeout=3 * blocking.PAUSE)
+    await asyncio.wait([task], timeout=3 * blocking.BATCH_DELAY)
     assert not steps
     fake.hold(Entry("a/1", 7, None))
     assert len((await task).json()) == 2
@@ -160,7 +160,7 @@ async def test_blocking_query_detects_new_value_with_same_version_right_after_st
         return await read(query, pause)
 
     monkeypatch.setattr(blocking.BlockingQuery, "read", recorded)
-    monkeypatch.setattr(blocking, "PAUSE", DEADLINE)
+    monkeypatch.setattr(blocking, "BATCH_DELAY", DEADLINE)
     fake.hold(Entry("k", NOW, b"1"))
     task = asyncio.create_task(client.get(f"/v1/kv/k?raw&index={NOW}&wait=1s"))
     await until(lambda: DEADLINE in pauses)
@@ -336,7 +336,7 @@ async def test_listing_gets_503_during_initial_sync_or_with_damaged_keys(
 async def test_response_to_stalled_client_counts_towards_memory_limit_until_disconnect(
     client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(blocking, "HELD", 1_000_000)
+    monkeypatch.setattr(blocking, "MAX_HELD_BYTES", 1_000_000)
     fake.hold(*(Entry(f"a/{n}", 5, b'"%b"' % (b"x" * 100_000)) for n in range(5)))
     incoming: asyncio.Queue[Any] = asyncio.Queue()
     incoming.put_nowait({"type": "http.request"})
@@ -369,7 +369,7 @@ async def test_response_counts_towards_memory_limit_as_size_plus_32_kib(
     fake.hold(Entry("a", 5, b'"%b"' % (b"x" * 100_000)))
     size = len((await client.get("/v1/kv/?recurse")).content)
     await until(lambda: blocking.Result.held == 0)
-    monkeypatch.setattr(blocking, "HELD", size + spare)
+    monkeypatch.setattr(blocking, "MAX_HELD_BYTES", size + spare)
     assert (await client.get("/v1/kv/?recurse")).status_code == status
 
 

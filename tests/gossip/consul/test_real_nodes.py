@@ -202,5 +202,6 @@ def test_memory_stays_near_limit_with_thousand_different_key_listing_requests(
         eventually(is_full)
         # Wait for the node, since the first 503 may come before it has accepted all connections.
         wait_until_idle(node)
-        # Allow 45 KB per connection, since rejected clients use memory that `HELD` doesn't count.
-        assert peak(node) - before < blocking.HELD + 1_000 * 45_000
+        # Allow 45 KB per connection, since rejected clients use memory that `MAX_HELD_BYTES`
+        # doesn't count.
+        assert peak(node) - before < blocking.MAX_HELD_BYTES + 1_000 * 45_000

@@ -24,11 +24,11 @@ without_value = pytest.mark.parametrize("entry", WITHOUT_VALUE.values(), ids=WIT
 def node(entry=None, *, unsure=None, caught_up=False, catching_up=False, starting=False):
     return SimpleNamespace(
         get=lambda key: entry,
-        unsure=lambda key: unsure,
+        why_key_may_exist=lambda key: unsure,
         caught_up=caught_up,
         catching_up=catching_up,
         starting=starting,
-        unready=None,
+        readiness_problem=None,
     )
 
 

@@ -16,7 +16,7 @@ from gossip.core.members.admission_rules import ACCEPTOR, DIALER, ClusterKey, Ha
 from gossip.core.members.member import Verdict, read_row
 from gossip.core.members.record import NodeKey
 from gossip.core.replica.digests import PARTS, element_of
-from gossip.core.replica.entries import MOST_AHEAD, Entry
+from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
 from gossip.core.wire.ciphers import KeyPair
 from gossip.core.wire.decoding import decode
 from gossip.core.wire.messages import Body, Exchange, Join, Unknown
@@ -120,7 +120,7 @@ def test_documented_limits_match_defaults() -> None:
         f"five seconds to authenticate, and limits it to {limits.frame_of_stranger:,} bytes",
         f"sent {limits.faults} invalid frames, ",
         f"{limits.outbox_entries:,} entries or {limits.outbox_bytes // mib} MiB are queued",
-        f"more than {MOST_AHEAD // 86_400_000:,} days ahead",
+        f"more than {MAX_VERSION_LEAD // 86_400_000:,} days ahead",
         f"A response can be up to {limits.body // mib} MiB",
     ):
         assert text in DOCUMENT

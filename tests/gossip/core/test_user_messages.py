@@ -13,10 +13,10 @@ from gossip.core.limits import Limits
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.record import NATIVE, NodeKey, bound_id
 from gossip.core.user_messages import CAPABILITY, DeliveryGap, Outgoing
-from gossip.core.user_messages.inbound import FRESH
+from gossip.core.user_messages.inbound import MAX_FRESH_AGE
 from gossip.core.user_messages.outbound import signed_text
 from gossip.core.wire.encoding import framed
-from gossip.core.wire.messages import MOST_POSTED, Ack, Post, Round
+from gossip.core.wire.messages import MAX_POST_ITEMS, Ack, Post, Round
 from tests.support.core import core_handshake
 from tests.support.core.core_harness import ME, Subject, closed, notices, sent
 from tests.support.core.frames import WALL, Frame, key_of, record, row, rows
@@ -70,9 +70,9 @@ def send(subject: Subject, value: bytes = b"1", to: str = "", times: int = 1) ->
 def test_messages_are_batched_and_sent_only_to_peers_with_message_support() -> None:
     subject = linked()
     subject.legacy(4, "legacy")
-    effects = send(subject, times=MOST_POSTED + 1)
-    assert [len(each["items"]) for each in posts(effects, 1)] == [MOST_POSTED, 1]
-    assert len(heard(effects)) == MOST_POSTED + 1
+    effects = send(subject, times=MAX_POST_ITEMS + 1)
+    assert [len(each["items"]) for each in posts(effects, 1)] == [MAX_POST_ITEMS, 1]
+    assert len(heard(effects)) == MAX_POST_ITEMS + 1
     effects += subject.wait(20)
     assert posts(effects, 3) == posts(effects, 4) == []
     reasons = [subject.node.unreachable(to) for to in ("a", ME, "old", "legacy", "nobody")]
@@ -211,7 +211,7 @@ def test_replayed_frame_is_not_delivered_after_sender_was_forgotten() -> None:
     left = record("b", incarnation=WALL + 1, left=subject.wall + 1_000, **ABLE)
     subject.receive(2, rows(row(left)))
     subject.lose(2, 1000)
-    subject.wait(3 * FRESH)
+    subject.wait(3 * MAX_FRESH_AGE)
     assert subject.node.unreachable("b") == "unknown"
     subject.joined(4, "b", incarnation=WALL + 2, **ABLE)
     assert heard(subject.receive(1, frame) + subject.wait(3)) == ["gap"]

@@ -2,7 +2,7 @@ import pytest
 from django.http import QueryDict
 
 from gossip.dashboard import queries
-from gossip.dashboard.queries import ROWS, TEXT, PageParams
+from gossip.dashboard.queries import MAX_SEARCH_LENGTH, ROWS, PageParams
 from tests.support.fakes.fake_node import NOW, FakeNode
 
 
@@ -55,7 +55,11 @@ def test_view_is_inferred_from_filter_parameters(given: str, view: str) -> None:
 def test_overlong_parameters_are_truncated() -> None:
     long = "x" * (queries.PREFIX + 1)
     query = queries.parse(QueryDict(f"prefix={long}&after={long}&member={long}"))
-    assert (len(query.prefix), len(query.after), len(query.member)) == (queries.PREFIX, TEXT, TEXT)
+    assert (len(query.prefix), len(query.after), len(query.member)) == (
+        queries.PREFIX,
+        MAX_SEARCH_LENGTH,
+        MAX_SEARCH_LENGTH,
+    )
 
 
 async def test_members_are_filtered_by_status_and_search_and_paginated(fake: FakeNode) -> None:

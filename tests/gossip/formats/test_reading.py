@@ -186,7 +186,7 @@ def test_json_object_with_keys_named_action_and_node_is_read_as_plain_object() -
 
 @pytest.fixture
 def short_sight(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(json_scanner, "LONGEST", 200)
+    monkeypatch.setattr(json_scanner, "MAX_TEXT_SIZE", 200)
 
 
 @pytest.mark.usefixtures("short_sight")

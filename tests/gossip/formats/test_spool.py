@@ -7,7 +7,7 @@ import pytest
 
 from gossip.core.replica.entries import Entry
 from gossip.formats.json_scanner import ArchiveFault
-from gossip.formats.spool import BATCH, Spool
+from gossip.formats.spool import BATCH_SIZE, Spool
 
 
 @pytest.fixture
@@ -19,7 +19,7 @@ def spool() -> Iterator[Spool]:
 def test_spooled_entries_are_sorted_by_key_and_can_be_removed_during_iteration(
     spool: Spool,
 ) -> None:
-    keys = ["a\0b", "a", "😀", "\uffff", "007", *map(str, range(2 * BATCH))]
+    keys = ["a\0b", "a", "😀", "\uffff", "007", *map(str, range(2 * BATCH_SIZE))]
     for key in keys:
         spool.add(Entry(key, 1, b"1"), 1, by_version=False)
     assert [entry.key for entry in spool.entries("a")] == ["a", "a\0b"]

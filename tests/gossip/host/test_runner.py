@@ -260,8 +260,8 @@ async def test_hanging_stop_times_out_with_node_failed_error(
         yield
         await asyncio.Event().wait()
 
-    assert running_nodes.STOP_WITHIN < 5
-    monkeypatch.setattr(running_nodes, "STOP_WITHIN", 1.0)
+    assert running_nodes.STOP_TIMEOUT < 5
+    monkeypatch.setattr(running_nodes, "STOP_TIMEOUT", 1.0)
     runner = Runner(settings, Role.SERVER, server=server())
     task = asyncio.create_task(runner.run())
     await asyncio.wait_for(runner.started.wait(), DEADLINE)
@@ -342,7 +342,7 @@ async def test_stop_does_not_interrupt_job_cleanup(settings, monkeypatch) -> Non
             cleaned.set()
 
     monkeypatch.setattr(background, "_jobs", [job])
-    monkeypatch.setattr("gossip.runtime.tasks.END_WITHIN", DEADLINE)
+    monkeypatch.setattr("gossip.runtime.tasks.CANCEL_TIMEOUT", DEADLINE)
     monkeypatch.setattr(NodeSettings, "database_alias", "default")
     runner = Runner(replace(settings, embedded=True), Role.SERVER)
     running = asyncio.create_task(runner.run())

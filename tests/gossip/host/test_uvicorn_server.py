@@ -134,7 +134,7 @@ async def served() -> AsyncIterator[Served]:
 
 @pytest.fixture
 def two_sockets(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(uvicorn_server, "SOCKETS", 2)
+    monkeypatch.setattr(uvicorn_server, "MAX_SOCKETS", 2)
 
 
 @pytest.mark.slow
@@ -236,7 +236,7 @@ async def test_full_server_closes_longest_idle_connection(
 async def test_websocket_limit_reserves_sockets_for_http_requests(
     served: Served, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(uvicorn_server, "SOCKETS", 7)
+    monkeypatch.setattr(uvicorn_server, "MAX_SOCKETS", 7)
     await served.start()
     clients = [await served.connect() for _ in range(4)]
     assert [await client.upgrade() for client in clients] == [b"101"] * 3 + [b"503"]
@@ -248,7 +248,7 @@ async def test_websocket_limit_reserves_sockets_for_http_requests(
 async def test_closed_websocket_frees_socket_even_if_peer_does_not_read(
     served: Served, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(uvicorn_server, "SOCKETS", 1)
+    monkeypatch.setattr(uvicorn_server, "MAX_SOCKETS", 1)
     monkeypatch.setattr(uvicorn_server, "CLOSE_TIMEOUT", SHORT)
     await served.start()
     link = await served.connect()
@@ -284,8 +284,8 @@ async def test_non_http_protocols_on_plain_port_are_rejected_and_logged_once(
 async def test_stop_waits_for_running_request(
     served: Served, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert uvicorn_server.CLOSE_WITHIN > SHORT
-    monkeypatch.setattr(uvicorn_server, "CLOSE_WITHIN", DEADLINE)
+    assert uvicorn_server.SHUTDOWN_TIMEOUT > SHORT
+    monkeypatch.setattr(uvicorn_server, "SHUTDOWN_TIMEOUT", DEADLINE)
     await served.start()
     client = await served.connect()
     assert await client.ask(get(b"/slow"), b"\r\n\r\n")

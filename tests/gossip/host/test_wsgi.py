@@ -145,7 +145,7 @@ def test_wsgi_worker_started_before_node_receives_signals_for_all_entries(site: 
 def test_wsgi_worker_receives_signals_for_existing_keys_even_if_its_startup_wait_times_out(
     site: Site,
 ) -> None:
-    site.serve("", START_WITHIN="0")
+    site.serve("", START_TIMEOUT="0")
     site.each(1, lambda page: page["heard"] == ["price"])
 
 

@@ -65,8 +65,8 @@ class Layer(InMemoryChannelLayer):
 
 @pytest.fixture
 async def layer(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Layer]:
-    monkeypatch.setattr(publisher, "RETRY", 0.001)
-    for name in ("SEND_WITHIN", "HEARTBEAT_SOON", "HEARTBEAT"):
+    monkeypatch.setattr(publisher, "RETRY_DELAY", 0.001)
+    for name in ("SEND_TIMEOUT", "HEARTBEAT_SOON", "HEARTBEAT"):
         monkeypatch.setattr(publisher, name, 10 * DEADLINE)
     with memory_node():
         layer = Layer()
@@ -93,7 +93,7 @@ async def test_queued_changes_are_batched_into_size_limited_messages(layer: Laye
 
 async def test_consumer_detects_gap_when_publisher_falls_behind(layer: Layer) -> None:
     await layer.hang()
-    for number in range(watch.QUEUED // 100_000 + 1):
+    for number in range(watch.MAX_QUEUED_BYTES // 100_000 + 1):
         await services.aset(f"k{number}", "x" * 100_000)
     layer.open.set()
     assert [await layer.heard() for _ in range(2)] == [(False, ["first"]), (True, [])]
@@ -106,7 +106,7 @@ async def test_timed_out_message_is_not_retried_and_consumer_detects_gap(
     await layer.hang()
     monkeypatch.setattr(publisher, "HEARTBEAT_SOON", 0.01)
     with capture_logs() as logged:
-        advance_clock(publisher.SEND_WITHIN)
+        advance_clock(publisher.SEND_TIMEOUT)
         await until(lambda: any(each["event"] == "publishing_failing" for each in logged))
     layer.open.set()
     assert await layer.heard() == (True, [])

@@ -20,7 +20,7 @@ from structlog.testing import capture_logs
 from gossip.api.handler import ApiHandler
 from gossip.project import turns
 from gossip.project.handlers import AdminRequest
-from gossip.project.routers import AT_ONCE, LOGINS_AT_ONCE, long_path
+from gossip.project.routers import LOGINS_AT_ONCE, MAX_PARALLEL, long_path
 from tests.support.fakes.asgi import ask, scope, stays_connected
 from tests.support.fakes.loop_clock import advance_clock
 from tests.support.waiting import DEADLINE, until
@@ -122,7 +122,12 @@ async def test_only_embedded_node_ignores_x_forwarded_host(settings, embedded, s
 
 @pytest.mark.parametrize(
     ("path", "at_once"),
-    [(LOGIN, LOGINS_AT_ONCE), (b"/admin/", AT_ONCE), (b"/gossip/data", AT_ONCE), (b"/no", AT_ONCE)],
+    [
+        (LOGIN, LOGINS_AT_ONCE),
+        (b"/admin/", MAX_PARALLEL),
+        (b"/gossip/data", MAX_PARALLEL),
+        (b"/no", MAX_PARALLEL),
+    ],
 )
 async def test_each_request_queue_limits_how_many_views_run_concurrently(
     monkeypatch: pytest.MonkeyPatch, path, at_once
@@ -179,8 +184,8 @@ async def test_queue_timeout_returns_503_without_affecting_other_queues(monkeypa
     monkeypatch.setattr(ASGIHandler, "get_response_async", respond)
     settings.MIDDLEWARE = ["django.middleware.locale.LocaleMiddleware"]
     handler, read = long_path(ApiHandler()), scope("GET", b"/gossip/data")
-    running = [asyncio.create_task(ask(handler, read)) for _ in range(AT_ONCE)]
-    await until(lambda: len(started) == AT_ONCE)
+    running = [asyncio.create_task(ask(handler, read)) for _ in range(MAX_PARALLEL)]
+    await until(lambda: len(started) == MAX_PARALLEL)
     refused = await ask_until_queue_timeout(handler, read)
     assert (refused.status, refused.headers["retry-after"]) == (503, "1")
     assert b"nothing was written" in refused.body
@@ -216,9 +221,9 @@ async def test_stalled_user_requests_are_logged_and_do_not_block_token_clients(
     handler, by_user = long_path(ApiHandler()), scope("GET", b"/gossip/peers", headers=credentials)
     token = {"authorization": "Bearer node-token"}
     with capture_logs() as logs:
-        stalled = [asyncio.create_task(ask(handler, by_user)) for _ in range(AT_ONCE)]
+        stalled = [asyncio.create_task(ask(handler, by_user)) for _ in range(MAX_PARALLEL)]
         try:
-            await until(lambda: len(started) == AT_ONCE)
+            await until(lambda: len(started) == MAX_PARALLEL)
             advance_clock(turns.MAX_WAIT)
             # The stall is logged even though no request has been refused yet.
             await until(lambda: logs)

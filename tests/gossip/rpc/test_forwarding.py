@@ -75,7 +75,7 @@ class World:
 @pytest.fixture(autouse=True)
 def hurry(monkeypatch: pytest.MonkeyPatch) -> None:
     """Shorten the time that a closing hub waits for the worker's last frames."""
-    monkeypatch.setattr(forwarding, "LINGER", 0.05)
+    monkeypatch.setattr(forwarding, "LINGER_TIME", 0.05)
 
 
 @pytest.fixture
@@ -191,7 +191,7 @@ async def test_peer_connection_waits_for_worker_until_timeout(
 async def test_last_frames_reach_peer_when_worker_and_forwarder_stop_together(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(forwarding, "LINGER", 2 * DEADLINE)
+    monkeypatch.setattr(forwarding, "LINGER_TIME", 2 * DEADLINE)
     wire = Wire()
     _, far = await world.connected(wire)
     closing = asyncio.create_task(world.hub.close())
@@ -346,7 +346,7 @@ async def test_client_switches_to_newer_worker_and_never_back_to_replaced_one(
 async def test_reconnect_now_cancels_connection_attempt_to_paused_worker(
     lonely: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(upstream, "CONNECT_WITHIN", 60.0)
+    monkeypatch.setattr(upstream, "CONNECT_TIMEOUT", 60.0)
     waiting: list[asyncio.StreamWriter] = []
     paused = await asyncio.start_server(lambda _, writer: waiting.append(writer), "127.0.0.1", 0)
     lonely.place = Address(1, "127.0.0.1", paused.sockets[0].getsockname()[1], "secret")

@@ -47,7 +47,7 @@ class Upstream:
 
 @pytest.fixture
 async def upstream(monkeypatch):
-    monkeypatch.setattr(forwarding, "LINGER", 0)
+    monkeypatch.setattr(forwarding, "LINGER_TIME", 0)
     made = Upstream()
     yield made
     await made.hub.close()

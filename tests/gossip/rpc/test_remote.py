@@ -324,7 +324,7 @@ async def test_closing_process_finishes_pending_write_and_rejects_new_write(worl
         return await write(key, *rest)
 
     monkeypatch.setattr(world.node, "write", slow_write)
-    monkeypatch.setattr(upstream, "SETTLE_WITHIN", 60)
+    monkeypatch.setattr(upstream, "SETTLE_TIMEOUT", 60)
     pending = asyncio.create_task(world.remote.write("pending", b"1"))
     await arrived.wait()
     closed = asyncio.create_task(world.remote.client.close())

@@ -146,7 +146,7 @@ async def test_stopping_worker_sends_queued_changes_and_ends_watches_normally(wo
     world.node.hold(*entries)
     world.node.feed.close()
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("gossip.rpc.server.STOP_WITHIN", 10)
+        patch.setattr("gossip.rpc.server.STOP_TIMEOUT", 10)
         await world.stop()
     for watch in watches:
         assert [change.entry async for change in watch] == entries

@@ -24,8 +24,8 @@ HELLO = FollowerHello(TagTable(), standby=False)
 
 @pytest.fixture(autouse=True)
 def pause_tolerant_timeouts(monkeypatch):
-    monkeypatch.setattr(tag_follower, "STALL", 2 * DEADLINE)
-    monkeypatch.setattr(tag_follower, "CONFIRM_WITHIN", 2 * DEADLINE)
+    monkeypatch.setattr(tag_follower, "STALL_TIMEOUT", 2 * DEADLINE)
+    monkeypatch.setattr(tag_follower, "CONFIRM_TIMEOUT", 2 * DEADLINE)
 
 
 @pytest.fixture
@@ -83,7 +83,7 @@ async def test_tag_change_waits_for_confirmation(tags):
 
 
 async def test_follower_that_never_confirms_stops_delaying_tag_change(tags, monkeypatch):
-    monkeypatch.setattr(tag_follower, "CONFIRM_WITHIN", 0.01)
+    monkeypatch.setattr(tag_follower, "CONFIRM_TIMEOUT", 0.01)
     follower = Follower()
     serving = asyncio.create_task(serve_follower(follower, tags, HELLO))
     await until(lambda: follower.tables)
@@ -156,7 +156,7 @@ def test_follower_without_tags_may_exit():
 
 async def test_paused_follower_discards_tags_and_disconnects(world, tags, monkeypatch):
     await asyncio.wait_for(tags.changed(ROLE), DEADLINE)
-    monkeypatch.setattr(tag_follower, "_RETRY", DEADLINE)
+    monkeypatch.setattr(tag_follower, "_RETRY_DELAY", DEADLINE)
     monkeypatch.setattr(tag_follower, "monotonic", lambda: monotonic() + 3 * DEADLINE)
     assert world.follower.table.tags == {}
     await until(lambda: world.server.standbys == 0)

@@ -19,12 +19,12 @@ ENTRY = Entry("k", 1, b"1")
 @pytest.fixture
 async def world(monkeypatch):
     """A running engine whose node has neither connected to its peers nor received their data."""
-    monkeypatch.setattr(client_rules, "CATCH_UP_WITHIN", 600)
+    monkeypatch.setattr(client_rules, "SYNC_WAIT_TIMEOUT", 600)
     monkeypatch.setattr(client_rules, "START_TIMEOUT", 600)
     world = World()
     node = world.node
     node.catching_up = node.starting = True
-    node.unsure = lambda key=None: "behind" if node.catching_up else None
+    node.why_key_may_exist = lambda key=None: "behind" if node.catching_up else None
     node.entries = lambda prefix, after, live: iter(list(node.held.values()))
     await world.start()
     yield world
@@ -34,7 +34,7 @@ async def world(monkeypatch):
 async def start_waiting(request):
     """Start a request, check that it doesn't finish, and return its task."""
     task = asyncio.ensure_future(request)
-    await asyncio.wait([task], timeout=5 * client_rules.POLL)
+    await asyncio.wait([task], timeout=5 * client_rules.POLL_INTERVAL)
     assert not task.done()
     return task
 
@@ -65,7 +65,7 @@ async def test_read_returns_key_that_arrives_during_initial_sync(world, name):
 
 @pytest.mark.parametrize("name", READS)
 async def test_read_raises_unsure_if_initial_sync_takes_too_long(world, name, monkeypatch):
-    monkeypatch.setattr(client_rules, "CATCH_UP_WITHIN", client_rules.POLL)
+    monkeypatch.setattr(client_rules, "SYNC_WAIT_TIMEOUT", client_rules.POLL_INTERVAL)
     with pytest.raises(Unsure) as raised:
         await asyncio.wait_for(READS[name](), DEADLINE)
     assert raised.value.reason == "behind"

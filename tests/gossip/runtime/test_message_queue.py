@@ -72,7 +72,7 @@ async def test_blocked_sends_resume_in_order_skipping_cancelled_and_failed() -> 
 async def test_congested_destination_does_not_block_sends_to_others() -> None:
     node = Node()
     node.congested, node.free = True, {"b"}
-    slow = await node.waiting("slow", "c", b"1" * (message_queue.WAITING - 2_000))
+    slow = await node.waiting("slow", "c", b"1" * (message_queue.MAX_WAITING_BYTES - 2_000))
     both = asyncio.create_task(node.senders.send([Outgoing("both", b"1", to) for to in "bc"]))
     await until(lambda: len(node.senders) == 2)
     await node.senders.send([Outgoing("long", b"1" * message_queue.BATCH_BYTES, "b")])
@@ -116,7 +116,7 @@ async def test_blocked_send_times_out_as_overloaded(monkeypatch: pytest.MonkeyPa
 async def test_full_destination_queue_rejects_send_and_close_fails_blocked_sends() -> None:
     node = Node()
     node.congested = True
-    half = b"1" * (message_queue.WAITING // 2)
+    half = b"1" * (message_queue.MAX_WAITING_BYTES // 2)
     waiting = await node.waiting("a", value=half)
     with pytest.raises(SendRefused, match="too many messages wait"):
         await node.senders.send([Outgoing("b", half)])

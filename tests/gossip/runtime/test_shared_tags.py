@@ -62,14 +62,14 @@ async def test_engine_delays_exit_to_hand_over_tags_if_a_process_recently_discon
     with shared.copy():
         pass
     assert not shared.release()
-    monkeypatch.setattr(shared_tags, "REPLACED_WITHIN", -1.0)
+    monkeypatch.setattr(shared_tags, "REPLACEMENT_TIMEOUT", -1.0)
     assert shared.release()
 
 
 def test_tags_of_previous_engine_are_ignored_if_they_arrive_too_late(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(shared_tags, "OFFERS_WITHIN", -1.0)
+    monkeypatch.setattr(shared_tags, "OFFER_WINDOW", -1.0)
     assert begun(table((4, 1), "late")).table.tags == {}
 
 

@@ -47,7 +47,7 @@ async def test_stop_times_out_if_task_ignores_cancellation() -> None:
 
 
 async def test_stop_ends_task_that_swallows_cancellation(monkeypatch) -> None:
-    monkeypatch.setattr("gossip.runtime.tasks.END_WITHIN", DEADLINE)
+    monkeypatch.setattr("gossip.runtime.tasks.CANCEL_TIMEOUT", DEADLINE)
 
     async def work() -> None:
         with suppress(asyncio.CancelledError):

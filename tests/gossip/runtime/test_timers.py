@@ -54,11 +54,11 @@ async def test_blocked_event_loop_logs_one_warning_with_remedy(monkeypatch):
     fired = asyncio.Queue()
     subject = Timers(fired.put_nowait)
     with capture_logs() as logs:
-        monkeypatch.setattr("gossip.runtime.timers.HELD_UP", 100)
+        monkeypatch.setattr("gossip.runtime.timers.LATE_WARNING_AFTER", 100)
         subject.set(SetTimer(timer="overdue", at=time.monotonic() - 200, generation=1))
         await fired.get()
         assert logs == []
-        monkeypatch.setattr("gossip.runtime.timers.HELD_UP", 0.01)
+        monkeypatch.setattr("gossip.runtime.timers.LATE_WARNING_AFTER", 0.01)
         for name in "ab":
             subject.set(SetTimer(timer=name, at=time.monotonic(), generation=1))
             time.sleep(0.02)  # noqa: ASYNC251

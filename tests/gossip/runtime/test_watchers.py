@@ -9,7 +9,7 @@ from structlog.testing import capture_logs
 from gossip.core.replica.entries import Entry
 from gossip.runtime.feed import Feed
 from gossip.runtime.watch import ChangeFilter, WatchEnded, WatchRefused
-from gossip.runtime.watchers import AT_ONCE
+from gossip.runtime.watchers import MAX_PARALLEL
 from gossip.services import LIMITS
 from tests.gossip.runtime.queue_readers import begin
 
@@ -44,13 +44,13 @@ async def test_maximum_size_batch_fits_in_watcher_queue_and_resume_buffer() -> N
 
 async def test_watchers_with_large_backlogs_are_spread_over_event_loop_iterations() -> None:
     feed = Feed()
-    watches = [begin(feed) for _ in range(5 * AT_ONCE)]
+    watches = [begin(feed) for _ in range(5 * MAX_PARALLEL)]
     for number in range(100):
         feed.entry(Entry(f"k{number}", 1, b"1"))
     reading = [asyncio.create_task(watch.batch()) for watch in watches]
     while waiting := sum(watch.has_changes for watch in watches):
         await asyncio.sleep(0)
-        assert waiting - sum(watch.has_changes for watch in watches) <= AT_ONCE
+        assert waiting - sum(watch.has_changes for watch in watches) <= MAX_PARALLEL
     assert {len(changes) for changes in await asyncio.gather(*reading)} == {100}
 
 

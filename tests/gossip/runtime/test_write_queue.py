@@ -36,7 +36,7 @@ async def test_large_batches_are_serialized_and_small_batches_skip_queue() -> No
 async def test_large_batch_waits_until_congestion_clears_or_timeout(
     drains: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(write_queue, "PAUSE", 600 if drains else 0.05)
+    monkeypatch.setattr(write_queue, "BATCH_DELAY", 600 if drains else 0.05)
     asked: list[WriteRequested] = []
     polls: list[int] = []
 
@@ -91,7 +91,7 @@ async def test_error_for_write_interrupted_by_shutdown_depends_on_commit_progres
 
 
 async def test_cancelled_write_counts_towards_memory_limit_until_node_has_handled_it(monkeypatch):
-    monkeypatch.setattr(write_queue, "SUBMITTED", 2_000)
+    monkeypatch.setattr(write_queue, "MAX_SUBMITTED_BYTES", 2_000)
     asked = []
     writers = WriteQueue(asked.append, lambda _: None, lambda: False, 10)
     write = [KeyWrite("k", b"1" * 1_000)]

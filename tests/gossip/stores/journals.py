@@ -35,7 +35,7 @@ class Answers:
         await until(lambda: len(self) >= count)
 
 
-async def opened(alias: str, answers: Answers, bound: int = module.BOUND) -> DatabaseJournal:
+async def opened(alias: str, answers: Answers, bound: int = module.MAX_BACKLOG) -> DatabaseJournal:
     """Open the journal of a new epoch."""
     life = await asyncio.to_thread(begin_epoch, "me", 1, alias=alias)
     return DatabaseJournal(

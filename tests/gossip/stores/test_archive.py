@@ -12,7 +12,7 @@ from gossip.core.errors import ConfigurationError
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import MAX_VERSION, Entry
 from gossip.formats.json_scanner import ArchiveFault
-from gossip.stores.archive import BATCH, ImportProgress, export_chunks, has_table
+from gossip.stores.archive import BATCH_SIZE, ImportProgress, export_chunks, has_table
 from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import stored_epoch, upsert_entries
 from gossip.utils.charsets import lines
@@ -76,14 +76,14 @@ def test_export_has_header_one_json_line_per_entry_and_count(archive: list[bytes
 
 @pytest.mark.slow
 def test_many_entries_are_exported_in_batches(alias: str) -> None:
-    many = [Entry(f"{number:05}", 1, b"1") for number in range(2 * BATCH + 1)]
+    many = [Entry(f"{number:05}", 1, b"1") for number in range(2 * BATCH_SIZE + 1)]
     upsert_entries(alias, many)
     assert [count for count, _ in export_chunks(alias=alias)] == [
         0,
-        BATCH,
-        2 * BATCH,
-        2 * BATCH + 1,
-        2 * BATCH + 1,
+        BATCH_SIZE,
+        2 * BATCH_SIZE,
+        2 * BATCH_SIZE + 1,
+        2 * BATCH_SIZE + 1,
     ]
     assert imported(alias, exported(alias)).entries == len(many)
 
@@ -136,7 +136,7 @@ def test_export_file_converted_to_another_encoding_can_be_imported(
 def test_an_interrupted_import_changes_nothing(other: str, archive: list[bytes]) -> None:
     def lines() -> Iterator[bytes]:
         yield archive[0]
-        for number in range(BATCH):
+        for number in range(BATCH_SIZE):
             yield b'{"key":"%d","value":1,"version":%d}' % (number, MAX_VERSION // 1_000)
         raise KeyboardInterrupt
 

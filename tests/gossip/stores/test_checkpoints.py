@@ -14,7 +14,7 @@ from gossip.core.replica.entries import Entry
 from gossip.stores import journal as module
 from gossip.stores.pinned_file import is_lost
 from gossip.stores.rows import upsert_entries
-from gossip.stores.sqlite import EARLIER
+from gossip.stores.sqlite import EARLY_CHECKPOINT_ROWS
 from tests.gossip.stores.journals import running
 from tests.support.waiting import until
 
@@ -60,7 +60,7 @@ async def test_journal_checkpoints_limit_write_ahead_log_size(alias: str, file: 
 
 async def test_journal_checkpoints_early_when_no_write_is_waiting(alias: str, file: Path) -> None:
     async with running(alias) as (journal, answers):
-        for number in range(EARLIER):
+        for number in range(EARLY_CHECKPOINT_ROWS):
             journal.commit(RequestId(number), Entry(f"small/{number}", 1, b"1"))
             await answers.wait(1 + number)
         assert b"small/0" in await asyncio.to_thread(file.read_bytes)

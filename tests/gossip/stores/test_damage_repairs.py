@@ -8,7 +8,7 @@ from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.stores import archive
-from gossip.stores.damage import NAMED, export_gap, gap, named
+from gossip.stores.damage import MAX_LISTED_KEYS, export_gap, gap, named
 from gossip.stores.integrity import entry_from_row, key_of
 from gossip.stores.loading import (
     begin_epoch,
@@ -129,8 +129,8 @@ def test_key_repaired_before_start_stays_repaired_after_row_is_removed(damaged):
 
 
 def test_message_counts_keys_beyond_limit():
-    assert named(["k"] * NAMED).endswith("'k'")
-    assert named(["k"] * (NAMED + 1)) == f"{named(['k'] * NAMED)} and 1 more"
+    assert named(["k"] * MAX_LISTED_KEYS).endswith("'k'")
+    assert named(["k"] * (MAX_LISTED_KEYS + 1)) == f"{named(['k'] * MAX_LISTED_KEYS)} and 1 more"
 
 
 def test_database_path_that_cannot_be_checked_does_not_count_as_missing(empty, file):

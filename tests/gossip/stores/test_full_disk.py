@@ -27,10 +27,12 @@ def fail_syncs(monkeypatch, number):
     monkeypatch.setattr(os, "fsync", fail)
 
 
-@pytest.mark.parametrize("size", [full_disk.ROOM, 100], ids=["default", "smaller_than_buffer"])
+@pytest.mark.parametrize(
+    "size", [full_disk.MIN_FREE_BYTES, 100], ids=["default", "smaller_than_buffer"]
+)
 def test_has_room_syncs_all_trial_data_and_leaves_no_file(empty, tmp_path, monkeypatch, size):
     sizes = []
-    monkeypatch.setattr(full_disk, "ROOM", size)
+    monkeypatch.setattr(full_disk, "MIN_FREE_BYTES", size)
     monkeypatch.setattr(os, "fsync", lambda file: sizes.append(os.fstat(file).st_size))
     assert has_room(empty)
     assert sizes == [size]

@@ -107,7 +107,7 @@ async def test_database_failure_and_recovery_are_each_logged_once(alias: str, fi
 async def test_local_write_also_commits_queued_peer_entries(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(module, "GATHER", 3_600.0)
+    monkeypatch.setattr(module, "GATHER_DELAY", 3_600.0)
     async with running(alias) as (journal, answers):
         journal.store_entry(Entry("learned", 1, b"1"))
         journal.commit(RequestId(1), Entry("mine", 1, b"1"))
@@ -118,9 +118,9 @@ async def test_local_write_also_commits_queued_peer_entries(
 async def test_entries_from_peers_are_buffered_until_sync_status_is_saved_or_journal_closes(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(module, "GATHER", 0.0)
-    monkeypatch.setattr(module, "GATHER_EACH", 3_600.0)
-    monkeypatch.setattr(module, "GATHER_LONGEST", 3_600.0)
+    monkeypatch.setattr(module, "GATHER_DELAY", 0.0)
+    monkeypatch.setattr(module, "GATHER_PER_ENTRY", 3_600.0)
+    monkeypatch.setattr(module, "MAX_GATHER_DELAY", 3_600.0)
     async with running(alias) as (journal, _):
         journal.store_entry(Entry("first", 1, b"1"))
         await until(lambda: not journal.backlog)
@@ -138,7 +138,7 @@ async def test_entries_from_peers_are_buffered_until_sync_status_is_saved_or_jou
 async def test_local_write_skips_retry_backoff(
     alias: str, file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(module, "RETRY_LAST", 3_600.0)
+    monkeypatch.setattr(module, "MAX_RETRY_DELAY", 3_600.0)
     async with running(alias) as (journal, answers):
         journal._retry = 3_600.0
         with locked(file):
@@ -165,14 +165,14 @@ async def test_retries_back_off_to_five_seconds_and_reset_after_a_success(
         journal.commit(RequestId(8), Entry("k", 9, b"1"))
         await answers.wait(9)
         assert waits == [0.2, 0.4, 0.8, 1.6, 3.2, 5.0, 5.0, 5.0]
-        assert journal._retry == module.RETRY_FIRST
+        assert journal._retry == module.FIRST_RETRY_DELAY
 
 
 async def test_number_of_peer_entries_per_transaction_is_limited(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(module, "GATHER", 3_600.0)
-    monkeypatch.setattr(module, "BATCH", 10)
+    monkeypatch.setattr(module, "GATHER_DELAY", 3_600.0)
+    monkeypatch.setattr(module, "BATCH_SIZE", 10)
     async with running(alias) as (journal, answers):
         for number in range(11):
             journal.store_entry(Entry(f"key-{number}", 1, b"1"))
@@ -186,7 +186,7 @@ async def test_number_of_peer_entries_per_transaction_is_limited(
 async def test_close_times_out_if_database_hangs(
     alias: str, file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(module, "CLOSING", 0.05)
+    monkeypatch.setattr(module, "JOIN_TIMEOUT", 0.05)
     monkeypatch.setitem(connections.databases[alias]["OPTIONS"], "timeout", 60)
     with capture_logs() as logs:
         async with running(alias) as (journal, _):
@@ -338,7 +338,7 @@ async def test_discarded_tombstone_does_not_block_import_of_entry_with_lower_ver
 async def test_minor_member_updates_and_history_are_buffered_until_another_change_is_saved(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(module, "BOOKKEEPING", 3_600)
+    monkeypatch.setattr(module, "BOOKKEEPING_INTERVAL", 3_600)
     async with running(alias) as (journal, _):
         for at, urgent in enumerate(
             (
@@ -353,7 +353,7 @@ async def test_minor_member_updates_and_history_are_buffered_until_another_chang
                 await until(lambda: journal.backlog == 0)
                 journal.store_peer(PeerRecord(node_id="known", region="moved"))
             journal.store_record(Record(at + 1, 0, "peer_suspected"))
-            await asyncio.sleep(4 * module.GATHER)
+            await asyncio.sleep(4 * module.GATHER_DELAY)
             assert journal.backlog == 2
             urgent()
             await until(lambda: journal.backlog == 0)
@@ -362,7 +362,7 @@ async def test_minor_member_updates_and_history_are_buffered_until_another_chang
 async def test_forgotten_member_that_returns_is_saved_without_delay(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(module, "BOOKKEEPING", 3_600)
+    monkeypatch.setattr(module, "BOOKKEEPING_INTERVAL", 3_600)
     member = PeerRecord(node_id="a", gossip_endpoint="ws://a/ws")
     async with running(alias) as (journal, _):
         journal.store_peer(member)
@@ -376,12 +376,12 @@ async def test_forgotten_member_that_returns_is_saved_without_delay(
 async def test_new_entry_from_peer_does_not_trigger_early_retry_after_database_failure(
     alias: str, file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(module, "RETRY_FIRST", 3_600.0)
+    monkeypatch.setattr(module, "FIRST_RETRY_DELAY", 3_600.0)
     async with running(alias) as (journal, _):
         with locked(file):
             journal.store_entry(Entry("first", 1, b"1"))
             await until(lambda: journal.error is not None)
         journal.store_entry(Entry("second", 1, b"1"))
-        await asyncio.sleep(6 * module.GATHER)
+        await asyncio.sleep(6 * module.GATHER_DELAY)
         assert await stored(alias) == {}
     assert set(await stored(alias)) == {"first", "second"}

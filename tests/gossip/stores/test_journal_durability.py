@@ -38,7 +38,7 @@ commit = sqlite3.Connection.commit
 @pytest.fixture(autouse=True)
 def patient_journal(monkeypatch):
     """Keep a slow machine from counting as a hanging database."""
-    monkeypatch.setattr(module, "CLOSING", DEADLINE)
+    monkeypatch.setattr(module, "JOIN_TIMEOUT", DEADLINE)
     monkeypatch.setattr(module, "HANG_POLLS", 100_000)
 
 
@@ -158,7 +158,7 @@ async def test_tombstone_from_peer_is_saved(alias):
 async def test_write_with_failed_flush_gets_no_result_until_retry_succeeds(
     alias, file, monkeypatch
 ):
-    monkeypatch.setattr(module, "RETRY_FIRST", 0.01)
+    monkeypatch.setattr(module, "FIRST_RETRY_DELAY", 0.01)
     async with running(alias) as (journal, answers):
         repair = fail_commits(monkeypatch, "SQLITE_IOERR_FSYNC")
         journal.commit(RequestId(1), ENTRY)
@@ -179,7 +179,7 @@ async def test_write_with_failed_flush_gets_no_result_until_retry_succeeds(
 
 
 async def test_write_with_failed_flush_gets_no_result_after_takeover(alias, file, monkeypatch):
-    monkeypatch.setattr(module, "RETRY_FIRST", 3_600)
+    monkeypatch.setattr(module, "FIRST_RETRY_DELAY", 3_600)
     async with running(alias) as (journal, answers):
         fail_commits(monkeypatch, "SQLITE_IOERR_FSYNC")
         journal.commit(RequestId(1), ENTRY)
@@ -198,7 +198,7 @@ async def test_full_disk_is_reported_until_space_is_free_although_writes_succeed
     def no_space(_descriptor):
         raise OSError(errno.ENOSPC, "No space left on device")
 
-    monkeypatch.setattr(module, "RETRY_LAST", 0.01)
+    monkeypatch.setattr(module, "MAX_RETRY_DELAY", 0.01)
     monkeypatch.delattr(fcntl, "F_FULLFSYNC", raising=False)
     async with running(alias) as (journal, answers):
         monkeypatch.setattr(os, "fsync", no_space)

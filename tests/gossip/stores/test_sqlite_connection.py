@@ -9,7 +9,7 @@ import pytest
 from django.db import connections, transaction
 
 from gossip.stores import sqlite
-from gossip.stores.sqlite import EARLIER, Connection, empty_log
+from gossip.stores.sqlite import EARLY_CHECKPOINT_ROWS, Connection, empty_log
 
 
 @pytest.fixture
@@ -35,7 +35,7 @@ def insert(connection, text, count=1):
 
 def test_early_checkpoint_counts_rows_since_last_checkpoint(writer, file):
     for text in "first round", "second round":
-        insert(writer, text, EARLIER - 1)
+        insert(writer, text, EARLY_CHECKPOINT_ROWS - 1)
         writer.checkpoint_early()
         assert text.encode() not in file.read_bytes()
         insert(writer, text)

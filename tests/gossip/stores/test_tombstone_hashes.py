@@ -46,7 +46,7 @@ def test_oldest_tombstone_hashes_are_deleted_when_storage_limit_is_reached(
     either: str, monkeypatch
 ) -> None:
     monkeypatch.setattr(tombstone_hashes, "BLOCKS", 3)
-    monkeypatch.setattr(tombstone_hashes, "_AT_ONCE", 2)
+    monkeypatch.setattr(tombstone_hashes, "_MAX_BATCH", 2)
     drop(either, SIGNED)
     for first in range(0, 3_500, 700):
         drop(either, *tombstones(first, first + 700))

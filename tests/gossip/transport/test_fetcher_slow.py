@@ -3,7 +3,7 @@
 import asyncio
 
 from gossip.core.effects import Fetch
-from gossip.transport.fetcher import LARGE, LARGE_AT_ONCE, SLOWEST, HttpFetcher
+from gossip.transport.fetcher import LARGE_AT_ONCE, LARGE_BYTES, MIN_RATE, HttpFetcher
 from gossip.transport.resolver import Resolver
 from tests.support.fakes.loop_clock import advance_clock
 from tests.support.servers.raw_http_server import answer, sized
@@ -12,7 +12,7 @@ from tests.support.waiting import until
 
 async def test_fetch_timeout_grows_with_bytes_received(monkeypatch) -> None:
     # At this rate, the first part extends the timeout of 500 seconds by 1,000 seconds.
-    monkeypatch.setattr("gossip.transport.fetcher.SLOWEST", 1)
+    monkeypatch.setattr("gossip.transport.fetcher.MIN_RATE", 1)
     part = b"x" * 1_000
     head = answer(b"", f"Content-Length: {2 * len(part)}")
 
@@ -34,12 +34,12 @@ async def test_fetch_timeout_grows_with_bytes_received(monkeypatch) -> None:
     server = await asyncio.start_server(serve, "127.0.0.1", 0)
     async with server:
         port = server.sockets[0].getsockname()[1]
-        fetch = Fetch(f"http://127.0.0.1:{port}/gossip/state", True, 10 * SLOWEST)
+        fetch = Fetch(f"http://127.0.0.1:{port}/gossip/state", True, 10 * MIN_RATE)
         assert await HttpFetcher(Resolver(), timeout=500)(fetch) == 2 * part
 
 
 async def test_stalled_large_downloads_do_not_block_small_fetch() -> None:
-    go_on, size = asyncio.Event(), LARGE + 2 * SLOWEST
+    go_on, size = asyncio.Event(), LARGE_BYTES + 2 * MIN_RATE
     arrived = 0
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -48,10 +48,10 @@ async def test_stalled_large_downloads_do_not_block_small_fetch() -> None:
         if b"small" in request:
             writer.write(sized(b"{}"))
         else:
-            writer.write(answer(b"x" * (LARGE + 1), f"Content-Length: {size}"))
+            writer.write(answer(b"x" * (LARGE_BYTES + 1), f"Content-Length: {size}"))
             arrived += 1
             await go_on.wait()
-            writer.write(b"x" * (size - LARGE - 1))
+            writer.write(b"x" * (size - LARGE_BYTES - 1))
         await writer.drain()
         writer.close()
 

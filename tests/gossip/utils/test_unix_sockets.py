@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from gossip.utils import unix_sockets
-from gossip.utils.unix_sockets import LONGEST_PATH, connected_socket, short_path
+from gossip.utils.unix_sockets import MAX_PATH_BYTES, connected_socket, short_path
 
 
 @pytest.fixture
@@ -27,7 +27,7 @@ def without_proc(monkeypatch, tmp_path):
 
 @pytest.fixture
 def long_path(tmp_path):
-    directory = tmp_path / ("é" * LONGEST_PATH)
+    directory = tmp_path / ("é" * MAX_PATH_BYTES)
     directory.mkdir()
     return directory / "node.sock"
 
@@ -70,7 +70,7 @@ def test_temporary_symlink_is_in_private_directory_regardless_of_umask(long_path
 
 @pytest.mark.usefixtures("without_proc")
 def test_socket_path_is_shortened_only_if_it_exceeds_length_limit(links):
-    longest = Path("/" + "d" * (LONGEST_PATH - 3), "s")
+    longest = Path("/" + "d" * (MAX_PATH_BYTES - 3), "s")
     with short_path(longest) as short:
         assert short == str(longest)
     with short_path(longest.with_name("ss")) as short:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from gossipnode.cli.output import CELL, Row, show
+from gossipnode.cli.output import MAX_CELL_LENGTH, Row, show
 
 Draw = Callable[[int, Row, list[Row]], tuple[str, str]]
 
@@ -39,14 +39,16 @@ def test_member_cells_are_never_split_at_any_terminal_width(draw: Draw) -> None:
 @pytest.mark.slow
 def test_wrapped_keys_and_values_lose_no_characters(draw: Draw) -> None:
     for width in range(1, 140):
-        shown, errors = draw(width, ("KEY", "VALUE"), [("鍵" * 40 + "k", "v" * CELL), ("k", "v")])
-        assert [shown.count(each) for each in "鍵kv"] == [40, 2, CELL + 1], width
+        shown, errors = draw(
+            width, ("KEY", "VALUE"), [("鍵" * 40 + "k", "v" * MAX_CELL_LENGTH), ("k", "v")]
+        )
+        assert [shown.count(each) for each in "鍵kv"] == [40, 2, MAX_CELL_LENGTH + 1], width
         assert errors == ""
 
 
 def test_truncated_value_has_ellipsis_and_json_hint(draw: Draw) -> None:
-    shown, errors = draw(80, ("KEY", "VALUE"), [("k", "v" * (CELL + 1))])
-    assert shown.count("v") == CELL
+    shown, errors = draw(80, ("KEY", "VALUE"), [("k", "v" * (MAX_CELL_LENGTH + 1))])
+    assert shown.count("v") == MAX_CELL_LENGTH
     assert "v…" in shown
     assert "--json" in errors
 

@@ -120,6 +120,6 @@ def test_client_raises_if_older_node_does_not_support_replica_count_option() -> 
 
 
 def test_full_batch_stays_within_size_limit_with_copies_field() -> None:
-    for size in range(batches.BYTES - 50, batches.BYTES - 30):
+    for size in range(batches.MAX_BATCH_BYTES - 50, batches.MAX_BATCH_BYTES - 30):
         for lines in in_batches([b"1" * (size // 2), b"1" * (size - size // 2), *[b"1"] * 30]):
-            assert len(batches.merge(lines, "all").body or b"") <= batches.BYTES
+            assert len(batches.merge(lines, "all").body or b"") <= batches.MAX_BATCH_BYTES

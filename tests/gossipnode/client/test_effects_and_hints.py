@@ -154,7 +154,7 @@ def test_hint_of_node_is_in_traceback_and_survives_pickling(connect, node):
 @pytest.mark.slow
 def test_delete_prefix_has_unknown_effect_only_after_deleting_some_keys(connect, node):
     client = connect(url(node))
-    client.batch(Write(f"partly/{number}", 1) for number in range(batches.KEYS))
+    client.batch(Write(f"partly/{number}", 1) for number in range(batches.MAX_KEYS))
     client.set("partlyx", 1)
     with pytest.raises(Unavailable) as untouched:
         client.delete_prefix("partly/", copies=9)

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 import pytest
 
 from gossipnode.client import ConditionFailed, KeyMissing
-from gossipnode.client.failover import PROBES, NodeSelector
+from gossipnode.client.failover import MAX_PROBES, NodeSelector
 from gossipnode.client.retry import Attempts
 from tests.gossipnode.client.virtual import SILENT, Clock, respond
 
@@ -62,7 +62,7 @@ def test_client_keeps_current_node_and_limits_health_checks_if_no_node_is_health
 def test_each_call_makes_limited_number_of_health_checks_on_unresponsive_nodes() -> None:
     caller, marks = Caller(64), dict.fromkeys(range(1, 63), SILENT) | {0: "minority"}
     caller.call(marks)
-    assert len(caller.probed) == PROBES
+    assert len(caller.probed) == MAX_PROBES
     assert [caller.call(marks) for _ in range(15)][-1] == 63
 
 

@@ -14,7 +14,7 @@ from gossipnode.client import (
     Unreachable,
 )
 from gossipnode.client.failover import NodeSelector
-from gossipnode.client.retry import LONGEST_DELAY, Attempts, backoff
+from gossipnode.client.retry import MAX_DELAY, Attempts, backoff
 from tests.gossipnode.client.responses import URL
 
 REQUEST = httpx.Request("GET", URL)
@@ -65,4 +65,4 @@ def test_httpx_error_is_converted_to_descriptive_client_error(
 
 
 def test_retry_backoff_has_upper_limit() -> None:
-    assert backoff(1_000_000) <= LONGEST_DELAY
+    assert backoff(1_000_000) <= MAX_DELAY

@@ -6,7 +6,7 @@ from gossip.core.health import Mark
 from gossipnode.client import UnexpectedAnswer
 from gossipnode.client.failover import NodeSelector
 from gossipnode.client.listen import Subscriber
-from gossipnode.client.sse import COMMENT, LONGEST, EventReader, ServerSentEvent
+from gossipnode.client.sse import COMMENT, MAX_TEXT_SIZE, EventReader, ServerSentEvent
 from gossipnode.client.watch import Watcher
 from gossipnode.client.watch_targets import KeysTarget
 
@@ -30,7 +30,7 @@ def test_events_are_parsed_from_chunks_of_any_size(size: int) -> None:
     assert [event for piece in pieces for event in reader.read(piece)] == EVENTS
 
 
-@pytest.mark.parametrize("sent", [b"data: {\n\n", b"data: \xff\n\n", b"x" * (LONGEST + 1)])
+@pytest.mark.parametrize("sent", [b"data: {\n\n", b"data: \xff\n\n", b"x" * (MAX_TEXT_SIZE + 1)])
 def test_invalid_or_oversized_event_raises(sent: bytes) -> None:
     with pytest.raises(UnexpectedAnswer):
         list(EventReader().read(sent))

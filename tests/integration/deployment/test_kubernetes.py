@@ -11,7 +11,7 @@ import pytest
 from gossip.conf.cluster_key import new_key, write_key
 from gossip.conf.loading import load
 from gossip.core.members.admission_rules import Admission
-from gossip.host.runner import STOP_WITHIN
+from gossip.host.runner import STOP_TIMEOUT
 from tests.support import system
 from tests.support.network.network_namespace import in_own_network, skip_without_own_network
 from tests.support.servers.dns_server import available
@@ -39,7 +39,7 @@ def test_pod_settings_require_cluster_key_and_warn_only_about_unauthenticated_re
     assert SETTINGS.admission is Admission.REQUIRE
     [warning] = SETTINGS.warnings
     assert "GOSSIP_READ_ACCESS=token" in warning
-    assert SETTINGS.drain_time / 1000 + STOP_WITHIN < POD["terminationGracePeriodSeconds"]
+    assert SETTINGS.drain_time / 1000 + STOP_TIMEOUT < POD["terminationGracePeriodSeconds"]
 
 
 @pytest.mark.parametrize("name", ["gossip", "gossip-peers", "gossip-1.gossip-peers"])

@@ -136,7 +136,7 @@ def test_read_in_forked_child_returns_no_stale_value_and_leaves_node_database_in
     assert seen in result
 
 
-AT_EXIT = "atexit.register(lambda: print(attempt()))"
+EXIT_FLUSH_TIMEOUT = "atexit.register(lambda: print(attempt()))"
 IN_A_LATE_THREAD = """
 threading.Thread(target=lambda: (threading.main_thread().join(), print(attempt()))).start()
 """
@@ -144,7 +144,7 @@ threading.Thread(target=lambda: (threading.main_thread().join(), print(attempt()
 
 @pytest.mark.parametrize(
     "read",
-    mostly_full([f"attempt()\n{AT_EXIT}", AT_EXIT, IN_A_LATE_THREAD]),
+    mostly_full([f"attempt()\n{EXIT_FLUSH_TIMEOUT}", EXIT_FLUSH_TIMEOUT, IN_A_LATE_THREAD]),
     ids=["at exit", "first at exit", "in a thread"],
 )
 def test_read_after_main_thread_exits_uses_database(site, read):
@@ -154,7 +154,7 @@ def test_read_after_main_thread_exits_uses_database(site, read):
 @pytest.mark.full
 def test_read_at_exit_uses_database_while_redis_is_down(site):
     site.settings["GOSSIP_REDIS_URL"] = f"redis://localhost:{CLOSED}"
-    assert last_line(site, AT_EXIT) == "old"
+    assert last_line(site, EXIT_FLUSH_TIMEOUT) == "old"
 
 
 def test_database_read_in_atexit_handler_fails_with_process_is_stopping_error(site):

@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 import httpx
 import pytest
 
-from gossip.admin.login_limit import ATTEMPTS
+from gossip.admin.login_limit import MAX_ATTEMPTS
 from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.servers.nginx import NAME, nginx
@@ -138,8 +138,8 @@ def test_visitors_are_never_local_and_have_ten_login_attempts_each(server, direc
         visitor(proxy, "127.0.0.3") as other,
     ):
         with node.serving() as direct:
-            assert failed_logins(guesser, ATTEMPTS + 7) == [200] * ATTEMPTS + [429] * 7
-            assert failed_logins(other, ATTEMPTS + 1) == [200] * ATTEMPTS + [429]
+            assert failed_logins(guesser, MAX_ATTEMPTS + 7) == [200] * MAX_ATTEMPTS + [429] * 7
+            assert failed_logins(other, MAX_ATTEMPTS + 1) == [200] * MAX_ATTEMPTS + [429]
 
             assert reads(guesser, HEADERS) == {200}
             assert writes(guesser, HEADERS) == writes(direct, HEADERS[1:]) == {403}

@@ -27,7 +27,7 @@ from gossip.host import process, runner
 from gossip.runtime import shared_tags
 
 # On a loaded machine a worker takes long to start.
-runner.REPLACED_WITHIN = shared_tags.REPLACED_WITHIN = 60
+runner.REPLACEMENT_TIMEOUT = shared_tags.REPLACEMENT_TIMEOUT = 60
 
 def chain_and_report(stop, chain=process.chain_stop_handler):
     chain(stop)

@@ -21,7 +21,7 @@ from tests.support.waiting import PROMPTLY, eventually
 
 pytestmark = pytest.mark.full
 
-STOPS_WITHIN = 8.0
+EXIT_TIMEOUT = 8.0
 """The five seconds in which a node must exit, plus a margin for a busy machine."""
 
 
@@ -95,7 +95,7 @@ def test_node_stops_promptly_while_database_hangs(
         for ask in (lambda: node.client.post("under-way", 1), log_in):
             threading.Thread(target=ignoring_all, args=(ask,), daemon=True).start()
         eventually(lambda: "gossip_writes_waiting 1" in node.client.get("/metrics").body.decode())
-        node.stop(within=STOPS_WITHIN)
+        node.stop(within=EXIT_TIMEOUT)
 
 
 def test_web_process_reports_hanging_database_and_worker_stops_promptly(
@@ -117,9 +117,9 @@ def test_web_process_reports_hanging_database_and_worker_stops_promptly(
         eventually(client.is_ready)
         assert client.read("under-way").json["data"] == 1
         with hanging(postgres_server):
-            worker.stop(within=STOPS_WITHIN)
+            worker.stop(within=EXIT_TIMEOUT)
             # The restarted worker acquires the lease and then hangs on its first database query. It
             # must still stop in time.
             worker.start()
             eventually(lambda: "event=lease_taken" in worker.tail().rpartition("event=node")[2])
-            worker.stop(within=STOPS_WITHIN)
+            worker.stop(within=EXIT_TIMEOUT)

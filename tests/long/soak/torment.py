@@ -16,7 +16,7 @@ from tests.long.soak.recorder import Recorder
 from tests.support.network.network_fault_proxy import Disturbance, Link, Network
 from tests.support.waiting import eventually
 
-STOPS_WITHIN = 10.0
+EXIT_TIMEOUT = 10.0
 """Seconds allowed for a graceful stop. On an idle machine, a node needs at most five."""
 RECOVERS_WITHIN = 30.0
 """Seconds allowed for a node to recover from a full disk or a wrong clock.
@@ -116,7 +116,7 @@ class Torment:
         if mishap.wrong is Wrong.STOP:
             add(InjectedFault(0.0, node.name, FaultKind.STOPPED))
             logged = node.output.stat().st_size
-            assert node.stop(STOPS_WITHIN) == 0, f"node {node.index} did not stop in order"
+            assert node.stop(EXIT_TIMEOUT) == 0, f"node {node.index} did not stop in order"
             if b"not_handed_over" in node.output.read_bytes()[logged:]:
                 add(Logged(0.0, node.name, NoticeKind.NOT_HANDED_OVER))
             return

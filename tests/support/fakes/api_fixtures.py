@@ -22,7 +22,7 @@ def long_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
     """Keep a slow or paused machine from reaching the views' timeouts of a few seconds."""
     for name in (
         "gossip.api.throttling.THROTTLE_TIMEOUT",
-        "gossip.dashboard.views.WITHIN",
+        "gossip.dashboard.views.HISTORY_TIMEOUT",
         "gossip.services.dispatch.TIMEOUT",
     ):
         monkeypatch.setattr(name, DEADLINE)

@@ -83,7 +83,7 @@ class ScriptedNode:
         return not self.catching_up
 
     @property
-    def unready(self) -> str | None:
+    def readiness_problem(self) -> str | None:
         return "catching-up" if self.catching_up else None
 
     def handle(self, event: Event, now: Instant) -> list[Effect]:
@@ -100,7 +100,7 @@ class ScriptedNode:
     def members(self) -> list[MemberView]:
         return []
 
-    def unsure(self, key: str | None = None) -> str | None:
+    def why_key_may_exist(self, key: str | None = None) -> str | None:
         return None
 
     def overview(self, now: Instant) -> Overview:

@@ -6,7 +6,7 @@ import pytest
 
 from gossip.core.effects import Effect, NoticeKind
 from gossip.core.events import Fetched, FrameReceived, LinkId, TimerFired
-from gossip.core.legacy.state_sync import LARGE, TURN
+from gossip.core.legacy.state_sync import LARGE_BYTES, TURN
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
@@ -137,7 +137,7 @@ def test_large_data_is_fetched_less_often_but_at_least_once_per_minute(unlinked:
     for count in range(2, 62):
         if fetches(_both(subject, 5, count) if unlinked else alive(subject, 5, count)):
             times.append(subject.monotonic)
-            answer(subject, state(count=count) + b" " * LARGE)
+            answer(subject, state(count=count) + b" " * LARGE_BYTES)
     assert len(times) > 4
     assert all(45 <= later - earlier <= 55 for earlier, later in pairwise(times))
 

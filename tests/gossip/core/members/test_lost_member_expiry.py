@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from gossip.core.effects import Effect, StorePeer
 from gossip.core.events import DialFailed, Started
 from gossip.core.members.record import PeerRecord
-from gossip.core.members.timeouts import LEAST_SEARCH
+from gossip.core.members.timeouts import MIN_SEARCH_TIME
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
 from tests.support.core.core_handshake import rules
@@ -66,7 +66,7 @@ def test_lost_member_is_listed_for_three_days_across_restarts(member: Entry) -> 
 @pytest.mark.slow
 def test_expired_stored_member_is_dialed_for_one_hour_then_forgotten() -> None:
     subject, effects = restarted([kept(death("x"))], YEAR)
-    assert not forgotten(alone(subject, effects, LEAST_SEARCH - 30))
+    assert not forgotten(alone(subject, effects, MIN_SEARCH_TIME - 30))
     last = alone(subject, [], 32)
     assert endpoint("x") in dials(last)
     assert forgotten(last) == ["x"]
@@ -83,7 +83,7 @@ def test_expired_stored_member_is_still_dialed_after_another_peer_joins() -> Non
 @pytest.mark.slow
 def test_expired_stored_member_that_rejoins_is_not_forgotten() -> None:
     subject, effects = restarted([kept(death("x"))], YEAR)
-    alone(subject, effects, LEAST_SEARCH - 30)
+    alone(subject, effects, MIN_SEARCH_TIME - 30)
     subject.joined(1, "x", incarnation=WALL + 1)
     assert not forgotten(alone(subject, [], 60))
     assert subject.statuses() == {"x": "active"}
@@ -92,9 +92,9 @@ def test_expired_stored_member_that_rejoins_is_not_forgotten() -> None:
 @pytest.mark.slow
 def test_hundreds_of_expired_stored_members_are_all_dialed_before_being_forgotten() -> None:
     ids = [f"n{number}" for number in range(300)]
-    # At this rate, dialing each member once takes longer than `LEAST_SEARCH`.
+    # At this rate, dialing each member once takes longer than `MIN_SEARCH_TIME`.
     subject, effects = restarted((kept(death(each)) for each in ids), YEAR, dial_rate=0.07)
-    effects = alone(subject, effects, LEAST_SEARCH + 500)
+    effects = alone(subject, effects, MIN_SEARCH_TIME + 500)
     assert sorted(forgotten(effects)) == sorted(ids)
     tries = Counter(dials(effects))
     assert tries.keys() == set(map(endpoint, ids))
@@ -115,7 +115,7 @@ def test_restarted_node_without_peers_remembers_lost_member_for_at_least_one_hou
 def test_clock_jump_does_not_make_lone_node_forget_lost_member_early() -> None:
     subject, _ = restarted([kept(death("x", WALL + DAY))], 0)
     subject.skew = YEAR
-    subject.wait(LEAST_SEARCH + 5)
+    subject.wait(MIN_SEARCH_TIME + 5)
     assert subject.statuses() == {"x": "lost"}
 
 
@@ -129,7 +129,7 @@ def test_further_restarts_do_not_extend_three_day_retention_of_missing_member(
     member: Entry, start: int
 ) -> None:
     subject, _ = restarted([kept(member)], start)
-    assert not disk(subject.wait(LEAST_SEARCH - 2))
+    assert not disk(subject.wait(MIN_SEARCH_TIME - 2))
     effects = subject.wait(60)
     assert subject.statuses() == {"x": "lost"}
     assert sum(isinstance(effect, StorePeer) for effect in effects) == 1

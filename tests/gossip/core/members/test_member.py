@@ -8,7 +8,7 @@ from gossip.core.effects import NoticeKind, StorePeer
 from gossip.core.events import DialFailed, Started
 from gossip.core.limits import Limits
 from gossip.core.members.member import read_row, record_of
-from gossip.core.members.record import SIGNATURE, unseal
+from gossip.core.members.record import SIGNATURE_LENGTH, unseal
 from gossip.core.replica.entries import Entry
 from tests.support.core.core_harness import Subject, dials, forgotten, notices
 from tests.support.core.frames import WALL, endpoint, exchange, heartbeat, record, row, wire
@@ -112,7 +112,7 @@ def test_suspicion_is_forwarded_in_short_form_without_member_details(known) -> N
     subject.wait(1.0)
     effects = deliver_rows(subject, suspicion(later("x")), hops=3) + subject.wait(0.1)
     short = pushed_rows(effects, 2)["x"]
-    assert len(short["value"]) == SIGNATURE
+    assert len(short["value"]) == SIGNATURE_LENGTH
     other = listening(node_id="other")
     deliver_rows(other, known)
     other.receive(SENDER_LINK, exchange("", "rows", entries=[short]))

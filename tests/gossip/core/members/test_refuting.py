@@ -7,7 +7,7 @@ import pytest
 
 from gossip.core.effects import Effect, NoticeKind
 from gossip.core.events import Started, StopRequested
-from gossip.core.members.record import SIGNATURE, NodeKey
+from gossip.core.members.record import SIGNATURE_LENGTH, NodeKey
 from gossip.core.replica.entries import Entry
 from tests.support.core.core_harness import ME, Subject, closed, notices
 from tests.support.core.frames import MOVED, WALL, exchange, join, record, row
@@ -58,7 +58,7 @@ def test_refutation_is_sent_in_short_form_without_member_details() -> None:
     subject, other = listening(), listening(node_id="other")
     whole = own_row(subject)
     short = pushed_rows(accuse(subject) + subject.wait(0.1), SENDER_LINK)[ME]
-    assert len(short["value"]) == SIGNATURE
+    assert len(short["value"]) == SIGNATURE_LENGTH
     # A node that doesn't have the record drops the delta.
     other.receive(SENDER_LINK, exchange("", "rows", entries=[short]))
     assert ME not in other.statuses()

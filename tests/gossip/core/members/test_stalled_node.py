@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.context import LATE_FOR, MOST_PATIENCE, CloseCode
+from gossip.core.context import LATE_FOR, MAX_TIMEOUT_FACTOR, CloseCode
 from gossip.core.effects import Effect
 from gossip.core.events import DialFailed, LinkBlocked, LinkId
 from gossip.core.members.record import MESH, NATIVE
@@ -32,11 +32,11 @@ def test_constantly_stalling_node_eventually_closes_dead_connection() -> None:
     subject = probing("a", suspicion_timeout=30.0)
     began = subject.monotonic
     while not (codes := closed(late_by(subject, 20))):
-        assert subject.monotonic - began < MOST_PATIENCE * 30
-    assert (codes, subject.monotonic - began) == ({1: CloseCode.SILENT}, MOST_PATIENCE * 30)
+        assert subject.monotonic - began < MAX_TIMEOUT_FACTOR * 30
+    assert (codes, subject.monotonic - began) == ({1: CloseCode.SILENT}, MAX_TIMEOUT_FACTOR * 30)
 
 
-@pytest.mark.parametrize(("pause", "dials_until_suspected"), [(0, 2), (5, MOST_PATIENCE)])
+@pytest.mark.parametrize(("pause", "dials_until_suspected"), [(0, 2), (5, MAX_TIMEOUT_FACTOR)])
 def test_stalled_node_allows_more_dial_timeouts_before_suspecting_member(
     pause: int, dials_until_suspected: int
 ) -> None:

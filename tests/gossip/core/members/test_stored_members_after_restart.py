@@ -7,7 +7,7 @@ from gossip.core.effects import Effect, ForgetPeer, StorePeer
 from gossip.core.events import DialFailed, ForgetRequested, Started
 from gossip.core.members.record import PeerRecord
 from gossip.core.wire.encoding import encode_entry
-from gossip.core.wire.messages import MOST_MISSED
+from gossip.core.wire.messages import MAX_MISSING_IDS
 from tests.support.core.core_harness import Subject, dials, forgotten, kinds, sent
 from tests.support.core.frames import WALL, exchange, message, record, row
 from tests.support.core.member_table import DAY, pushed_rows, quiet
@@ -59,11 +59,11 @@ def test_departed_legacy_node_is_removed_from_storage() -> None:
 
 
 def test_questions_to_peers_about_missing_members_are_limited_in_rate_and_size() -> None:
-    subject, _ = restarted(*many(MOST_MISSED + 1))
+    subject, _ = restarted(*many(MAX_MISSING_IDS + 1))
     subject.joined(1, "a")
     frames = [frame["data"] for frame in sent(subject.wait(60.0), 1)]
     asked = [len(data["ids"]) for data in frames if data.get("x") == "missing-req"]
-    assert asked == [MOST_MISSED] * 2
+    assert asked == [MAX_MISSING_IDS] * 2
 
 
 def test_reply_to_missing_members_request_lists_missing_and_unknown_ids_separately() -> None:
@@ -71,7 +71,7 @@ def test_reply_to_missing_members_request_lists_missing_and_unknown_ids_separate
     subject.joined(1, "a")
     [answer] = sent(subject.receive(1, exchange("a", "missing-req", ids=["a", "x", "y"])), 1)
     assert answer["data"] == {"x": "missing", "missed": ["x"], "unknown": ["y"]}
-    too_many = exchange("a", "missing-req", ids=["y"] * (MOST_MISSED + 1))
+    too_many = exchange("a", "missing-req", ids=["y"] * (MAX_MISSING_IDS + 1))
     assert kinds(subject.receive(1, too_many)) == []
 
 

@@ -10,7 +10,7 @@ from gossip.core.errors import ConfigurationError, EntryFault, WriteRefused
 from gossip.core.events import RulesChanged, StopRequested, TagRequested
 from gossip.core.members.admission_rules import ClusterKey, Rules
 from gossip.core.members.record import unseal
-from gossip.core.members.tags import MOST_BYTES, checked_name
+from gossip.core.members.tags import MAX_JSON_BYTES, checked_name
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
 from tests.support.core.core_harness import ME, Subject
@@ -27,7 +27,7 @@ from tests.support.core.member_table import (
     table,
 )
 
-ROOM = MOST_BYTES - len('{"a":""}')
+ROOM = MAX_JSON_BYTES - len('{"a":""}')
 """The maximum length of a tag's value, in bytes, if it is the only tag and is named `a`."""
 
 

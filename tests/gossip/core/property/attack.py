@@ -8,7 +8,7 @@ from random import Random
 from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
 from typing import Any
 
-from gossip.core.due_queue import _SPARE, DueQueue
+from gossip.core.due_queue import _MAX_STALE_ITEMS, DueQueue
 from gossip.core.effects import CloseLink, Commit, Dial, Effect, Fetch, Notice, Send, StoreEntry
 from gossip.core.events import (
     Copies,
@@ -194,7 +194,7 @@ class Attack:
         for item in _reachable(node, but=sets):
             if isinstance(item, DueQueue):
                 # A `DueQueue` keeps outdated items in its heap until enough have accumulated.
-                bounds[id(item._heap)] = 2 * BOUND + _SPARE
+                bounds[id(item._heap)] = 2 * BOUND + _MAX_STALE_ITEMS
             elif isinstance(item, _Pull):
                 # A pull lists the hash ranges that differ, and there is a fixed number of ranges.
                 variables = inspect.getgeneratorlocals(item.requests)

@@ -21,7 +21,7 @@ from hypothesis.stateful import (
 from gossip.core.effects import Effect
 from gossip.core.events import CommitFailed, Committed, LinkBlocked, LinkId, LinkWritable, RequestId
 from gossip.core.replica.digests import MODULUS, Root
-from gossip.core.replica.entries import MAX_VERSION, MOST_AHEAD, Entry
+from gossip.core.replica.entries import MAX_VERSION, MAX_VERSION_LEAD, Entry
 from tests.gossip.core.property.strategies import received, small_values
 from tests.support.core.core_harness import Subject, closed, commits, replies, stored
 from tests.support.core.frames import WALL, Frame, heartbeat, join, legacy_join, message, sync
@@ -112,7 +112,7 @@ class NodeMachine(RuleBasedStateMachine):
 
     @property
     def horizon(self) -> int:
-        return self.subject.wall + MOST_AHEAD
+        return self.subject.wall + MAX_VERSION_LEAD
 
     @property
     def has_legacy_peer(self) -> bool:

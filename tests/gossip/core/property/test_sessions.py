@@ -187,7 +187,7 @@ class Chaos:
 def test_nodes_converge_despite_random_events_during_anti_entropy(
     seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(state, "_UNHASHED", 600)
+    monkeypatch.setattr(state, "_MAX_UNHASHED_BYTES", 600)
     chaos = Chaos(seed)
     for _ in range(STEPS):
         chaos.disturb()

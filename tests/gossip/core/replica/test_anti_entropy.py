@@ -13,9 +13,9 @@ from gossip.core.effects import ScheduleResume
 from gossip.core.events import FrameReceived, LinkBlocked, LinkId, LinkWritable
 from gossip.core.limits import Limits
 from gossip.core.replica.digests import CELLS, PARTS, element_of
-from gossip.core.replica.entries import MOST_AHEAD, Entry
+from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
 from gossip.core.wire.fields import RANGE, to_json, unpack
-from gossip.core.wire.messages import MOST_NAMED
+from gossip.core.wire.messages import MAX_HELD_IDS
 from tests.support.core.core_harness import Subject, kinds, pushed, sent, stored
 from tests.support.core.core_pair import LINK, Pair
 from tests.support.core.frames import (
@@ -457,7 +457,7 @@ def test_pull_request_on_blocked_connection_is_ignored(request_: Frame) -> None:
         ("page-req", {}),
         ("page-req", {"ranges": 5}),
         ("page-req", {"ranges": parts(*[1] * (PARTS * CELLS + 1))}),
-        ("page-req", {"ranges": parts(), "held": packed([1] * (MOST_NAMED + 1))}),
+        ("page-req", {"ranges": parts(), "held": packed([1] * (MAX_HELD_IDS + 1))}),
         ("page-req", {"ranges": parts(), "start": "AAAA"}),
         ("page", {}),
         ("page", {"entries": [], "next": 5}),
@@ -488,7 +488,9 @@ def test_nodes_converge_after_blocked_connection_becomes_writable() -> None:
 def refusing(count: int = 1) -> Pair:
     """Return two nodes, where `ours` rejects entries of `theirs` as too far in the future."""
     pair = Pair(*COMMON[:10])
-    pair.differ([], [Entry(f"far {n}", WALL + MOST_AHEAD + 3_600_000, b"1") for n in range(count)])
+    pair.differ(
+        [], [Entry(f"far {n}", WALL + MAX_VERSION_LEAD + 3_600_000, b"1") for n in range(count)]
+    )
     pair.round(pair.ours)
     return pair
 

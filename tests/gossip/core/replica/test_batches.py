@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from gossip.core.events import KeyWrite
 from gossip.core.limits import Limits
 from gossip.core.replica.conditions import Absent, AtVersion
-from gossip.core.replica.entries import MOST_AHEAD, Entry
+from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
 from tests.gossip.core.replica.batch_writes import shown, written
 from tests.gossip.core.replica.owned_keys import KEY, write
 from tests.support.core.core_handshake import Meeting, rules
@@ -145,7 +145,7 @@ def test_watchers_are_not_notified_of_expired_imported_value() -> None:
 
 
 def test_import_rejects_version_too_far_in_future() -> None:
-    assert refusal(Subject(), entry("a"), entry("b", WALL + MOST_AHEAD + 1)) == ("clock", "b")
+    assert refusal(Subject(), entry("a"), entry("b", WALL + MAX_VERSION_LEAD + 1)) == ("clock", "b")
 
 
 def test_batch_with_key_owned_by_another_node_requires_owner_signature() -> None:

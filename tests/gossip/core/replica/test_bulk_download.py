@@ -4,7 +4,7 @@ import pytest
 
 from gossip.core.limits import Limits
 from gossip.core.replica import anti_entropy
-from gossip.core.replica.entries import MOST_AHEAD, Entry
+from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
 from tests.support.core.core_harness import Subject, kinds, sent, stored
 from tests.support.core.core_pair import LINK, Pair
 from tests.support.core.frames import WALL, Frame, exchange, root
@@ -85,7 +85,7 @@ def test_older_peer_without_key_order_support_sends_each_entry_once() -> None:
 
 
 def test_valid_entries_are_still_pulled_after_whole_page_of_bulk_copy_is_rejected() -> None:
-    refused = [Entry(f"ahead {number}", WALL + 2 * MOST_AHEAD, b"1") for number in range(20)]
+    refused = [Entry(f"ahead {number}", WALL + 2 * MAX_VERSION_LEAD, b"1") for number in range(20)]
     pair = far_behind(theirs=refused + STATE)
     pair.round()
     assert [entry.key for entry in pair.ours.node.entries()] == KEYS

@@ -5,7 +5,7 @@ These cases involve legacy nodes or a load balancer.
 
 from gossip.core.effects import Effect, StoreSyncStatus
 from gossip.core.events import DialFailed, Started, SyncStatusStored
-from gossip.core.replica.bootstrap import SEARCH
+from gossip.core.replica.bootstrap import SEARCH_TIME
 from gossip.core.replica.catch_up import CATCH_UP_TIMEOUT
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.sync_status import NEW
@@ -90,7 +90,7 @@ def test_new_node_redials_load_balancer_if_it_reached_another_new_node() -> None
     meet(subject, 1, "newcomer", root(0, 0) | {"stage": "searching"})
     assert dials(subject.wait(0.3)) == [BOOTSTRAP]
     meet(subject, 2, "older", root(1_000))
-    subject.wait(2 * SEARCH)
+    subject.wait(2 * SEARCH_TIME)
     assert subject.reasons() == ("catching-up: this node has 0 of 1000 entries",)
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from gossip.core.limits import Limits
 from gossip.core.replica.conditions import Absent, AtVersion, Condition, OneOf, Present
-from gossip.core.replica.entries import MOST_AHEAD, Entry
+from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
 from tests.support.core.core_harness import ME, Subject, commits, mesh, pushed, replies, sent
 from tests.support.core.frames import WALL, entry, sync
 
@@ -111,7 +111,7 @@ def test_a_write_is_refused_while_too_many_are_pending() -> None:
 def test_write_is_rejected_if_version_would_be_too_far_in_future() -> None:
     subject = Subject()
     subject.joined(1, "a")
-    subject.receive(1, sync("a", Entry("k", WALL + MOST_AHEAD, b"1")))
+    subject.receive(1, sync("a", Entry("k", WALL + MAX_VERSION_LEAD, b"1")))
     _, effects = subject.begin("k", b"2")
     assert [reply.refused for reply in replies(effects)] == ["clock"]
     subject.wait(1.0)

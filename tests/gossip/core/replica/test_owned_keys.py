@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from gossip.core.effects import Reply
 from gossip.core.events import FrameReceived, LinkId
 from gossip.core.members.admission_rules import Admission
-from gossip.core.replica.entries import SIGNATURE, Entry
+from gossip.core.replica.entries import SIGNATURE_LENGTH, Entry
 from gossip.core.wire.fields import to_json
 from tests.gossip.core.replica.owned_keys import KEY, write
 from tests.support.core.core_handshake import DIALER, LINK, Meeting, rules
@@ -81,7 +81,9 @@ def test_expiring_owned_entry_is_rejected_without_tombstone_signature(meeting: M
     entry = write(meeting, b"1", lifetime=3_600_000)
     newcomer = Meeting(rules(), rules()).acceptor
     assert entry.signature is not None
-    newcomer.receive(LINK, sync(DIALER, replace(entry, signature=entry.signature[:SIGNATURE])))
+    newcomer.receive(
+        LINK, sync(DIALER, replace(entry, signature=entry.signature[:SIGNATURE_LENGTH]))
+    )
     assert newcomer.value(KEY) is None
     newcomer.receive(LINK, sync(DIALER, entry))
     assert newcomer.value(KEY) == b"1"

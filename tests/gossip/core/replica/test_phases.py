@@ -7,7 +7,7 @@ import pytest
 from gossip.core.context import CloseCode
 from gossip.core.effects import Effect, Notice, NoticeKind, StoreSyncStatus
 from gossip.core.events import DialFailed, Started, StopRequested, SyncStatusStored
-from gossip.core.replica.bootstrap import LONGEST_SEARCH, SEARCH
+from gossip.core.replica.bootstrap import MAX_SEARCH_TIME, SEARCH_TIME
 from gossip.core.replica.catch_up import CATCH_UP_TIMEOUT, COMPARE_TIMEOUT
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
@@ -137,14 +137,14 @@ def test_node_does_not_bootstrap_while_peer_is_downloading() -> None:
     subject = started(bootstrap=(endpoint("a"),))
     meet(subject, 1, "a", SEARCHING | {"stage": "fetching"})
     stay(subject, 100, 1)
-    assert subject.node.unready == "catching-up"
+    assert subject.node.readiness_problem == "catching-up"
 
 
 def test_new_node_that_reaches_no_peer_bootstraps_a_cluster_after_one_minute() -> None:
     subject, seen = started(), []
-    for seconds in SEARCH - 0.5, 1.0, 57.0, 1.0:
+    for seconds in SEARCH_TIME - 0.5, 1.0, 57.0, 1.0:
         subject.wait(seconds)
-        seen.append((subject.node.unready, subject.node.stale))
+        seen.append((subject.node.readiness_problem, subject.node.stale))
     searching, provisional = ("catching-up", "provisional"), ("provisional", "provisional")
     assert seen == [searching, provisional, provisional, (None, None)]
 
@@ -155,22 +155,22 @@ def test_new_node_extends_search_for_cluster_while_awaiting_reply_from_dialed_pe
 ) -> None:
     subject = started(heartbeat_interval=100.0)
     subject.reach(1, BOOTSTRAP) if dialed else subject.accept(1)
-    subject.wait(LONGEST_SEARCH - 1)
+    subject.wait(MAX_SEARCH_TIME - 1)
     assert subject.node.catching_up == dialed
     subject.wait(2.0)
-    assert subject.node.unready == "provisional"
+    assert subject.node.readiness_problem == "provisional"
 
 
 def test_new_node_stops_redialing_load_balancer_after_its_initial_search_for_data() -> None:
     subject, count = started(), 0
-    subject.wait(SEARCH + 0.5)
+    subject.wait(SEARCH_TIME + 0.5)
     for link in range(1, 6):
         subject.reach(link, BOOTSTRAP)
         frame = join(f"peer{link}")
         frame["data"]["root"] = SEARCHING
         subject.receive(link, frame)
         count += dials(subject.wait(0.3)).count(BOOTSTRAP)
-    assert (count, subject.node.unready) == (0, "provisional")
+    assert (count, subject.node.readiness_problem) == (0, "provisional")
 
 
 def test_rejected_node_never_bootstraps_and_downloads_once_admitted() -> None:
@@ -178,7 +178,7 @@ def test_rejected_node_never_bootstraps_and_downloads_once_admitted() -> None:
     subject.reach(1, BOOTSTRAP)
     subject.lose(1, CloseCode.NOT_ADMITTED)
     subject.wait(100.0)
-    assert (subject.node.unready, subject.node.catching_up) == ("refused", True)
+    assert (subject.node.readiness_problem, subject.node.catching_up) == ("refused", True)
     assert pulls(meet(subject, 2, "a", root(9)) + subject.wait(1.0)) == [2]
 
 
@@ -208,7 +208,7 @@ def test_new_node_pulls_twice_and_is_caught_up_once_data_is_on_disk() -> None:
     [status] = [each.sync_status for each in effects if isinstance(each, StoreSyncStatus)]
     assert pulls(meet(subject, 2, "b", root(99))) == []
     subject.handle(SyncStatusStored(YOUNG))
-    assert (subject.node.unready, subject.node.stale) == ("catching-up", "behind")
+    assert (subject.node.readiness_problem, subject.node.stale) == ("catching-up", "behind")
     assert announced(subject.handle(SyncStatusStored(status))) == [("complete", "")]
     assert subject.node.caught_up
 
@@ -254,7 +254,7 @@ def test_node_tells_peers_when_download_has_stalled_for_one_minute_and_when_it_r
     subject = fetching()
     assert announced(stay(subject, CATCH_UP_TIMEOUT + 2, 1)) == [("searching", "silent")]
     stay(subject, 100, 1)
-    assert (subject.node.unready, subject.node.catching_up) == ("behind", False)
+    assert (subject.node.readiness_problem, subject.node.catching_up) == ("behind", False)
     assert any(pulls(stay(subject, 1, 1)) for _ in range(10))
     assert announced(end_pull(subject, 1, root(9))) == [("fetching", "")]
 
@@ -276,7 +276,7 @@ def test_new_node_pauses_initial_sync_when_data_exceeds_its_quota() -> None:
     end_pull(subject, 1, root(9))
     subject.receive(1, sync("a", LARGE))
     effects = end_pull(subject, 1, root(9)) + stay(subject, CATCH_UP_TIMEOUT + 10, 1)
-    assert (pulls(effects), subject.node.unready) == ([], "behind")
+    assert (pulls(effects), subject.node.readiness_problem) == ([], "behind")
     assert {stage for stage, _ in announced(effects)} <= {"fetching"}
     # The pull during which an entry was rejected didn't count, so the node pulls again.
     assert pulls(stay(subject, 55, 1)) == [1]
@@ -332,7 +332,7 @@ def test_recently_joined_node_stays_unready_if_peer_with_more_data_disconnects()
     meet(subject, 1, "a", root(9))
     subject.lose(1)
     subject.wait(5 * CATCH_UP_TIMEOUT)
-    assert subject.node.unready == "behind"
+    assert subject.node.readiness_problem == "behind"
 
 
 def test_health_of_node_that_found_no_cluster_shows_bootstrap_timeout() -> None:
@@ -391,7 +391,7 @@ def test_restarted_node_pulls_once_even_if_root_hashes_are_equal() -> None:
     subject = started(SyncStatus(contact=WALL))
     subject.handle(DialFailed(BOOTSTRAP, refused=True))
     assert pulls(meet(subject, 1, "new", SEARCHING) + meet(subject, 2, "a", root(0, 0))) == [2]
-    assert (pulls(subject.wait(3.0)), subject.node.unready) == ([], "starting")
+    assert (pulls(subject.wait(3.0)), subject.node.readiness_problem) == ([], "starting")
     effects = end_pull(subject, 2, root(0, 0)) + stay(subject, 2, 1, 2)
     assert (pulls(effects), subject.node.ready) == ([], True)
 
@@ -420,4 +420,4 @@ def test_new_node_stays_unready_until_it_has_downloaded_data_of_its_legacy_peer(
     subject.legacy(1, "p")
     subject.handle(DialFailed(BOOTSTRAP, refused=True))
     alive(subject, 100, 0)
-    assert subject.node.unready == "behind"
+    assert subject.node.readiness_problem == "behind"

@@ -6,7 +6,7 @@ from gossip.core.events import LinkBlocked, LinkId, LinkWritable, Started
 from gossip.core.limits import Limits
 from gossip.core.replica.broadcast import PAGE
 from gossip.core.replica.conditions import Absent
-from gossip.core.replica.entries import MOST_AHEAD, Entry
+from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
 from tests.support.core.core_harness import (
     Subject,
     closed,
@@ -71,7 +71,7 @@ def test_entry_with_future_version_is_readable_and_can_be_overwritten(value: byt
 
 def test_version_is_rejected_only_beyond_maximum_future_offset() -> None:
     subject = mesh()
-    last = subject.wall + MOST_AHEAD
+    last = subject.wall + MAX_VERSION_LEAD
     effects = subject.receive(1, sync("a", entry("last", last), entry("beyond", last + 1)))
     assert [each.key for each in stored(effects)] == ["last"]
 
@@ -107,7 +107,10 @@ def damaged() -> Subject:
 
 def test_damaged_key_is_reported_as_damaged_while_other_keys_are_served() -> None:
     subject = damaged()
-    assert (subject.node.unsure("k"), subject.node.unsure("other")) == ("damaged", None)
+    assert (subject.node.why_key_may_exist("k"), subject.node.why_key_may_exist("other")) == (
+        "damaged",
+        None,
+    )
     assert not subject.node.catching_up
     assert list(subject.node.entries()) == []
     assert [reply.refused for reply in replies(subject.begin("k", b"2", Absent())[1])] == [
@@ -121,14 +124,14 @@ def test_damaged_key_is_reported_as_damaged_while_other_keys_are_served() -> Non
 def test_a_write_replaces_a_damaged_key(value: bytes | None) -> None:
     subject = damaged()
     subject.write("k", value)
-    assert (subject.node.unsure("k"), subject.reasons()) == (None, ())
+    assert (subject.node.why_key_may_exist("k"), subject.reasons()) == (None, ())
 
 
 def test_damaged_key_is_repaired_by_entry_received_from_peer() -> None:
     subject = damaged()
     subject.joined(1, "a")
     assert stored(subject.receive(1, sync("a", entry("k")))) == [entry("k")]
-    assert (subject.node.unsure("k"), subject.reasons()) == (None, ())
+    assert (subject.node.why_key_may_exist("k"), subject.reasons()) == (None, ())
 
 
 # Pushes

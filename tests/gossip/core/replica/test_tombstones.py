@@ -15,7 +15,7 @@ from gossip.core.effects import (
 from gossip.core.events import Resumed, Started, StopRequested, TimerFired
 from gossip.core.limits import Limits
 from gossip.core.members.admission_rules import Admission
-from gossip.core.replica.entries import MOST_AHEAD, Entry
+from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
 from gossip.core.replica.sync_status import NEW, SyncStatus
 from tests.support.core.core_handshake import KEY, rules
 from tests.support.core.core_harness import BOOTSTRAP, Subject, commits, pushed, sent, stored
@@ -361,7 +361,7 @@ def test_old_tombstone_or_value_repairs_damaged_key_without_warning() -> None:
     subject.handle(Started(WALL, sync_status=status, damaged=("key 001", "key 002")))
     subject.joined(1, "a")
     assert warnings(offered(subject, deleted(1), value_of(2))) == []
-    assert (subject.node.unsure("key 001"), subject.value("key 002")) == (None, b"1")
+    assert (subject.node.why_key_may_exist("key 001"), subject.value("key 002")) == (None, b"1")
 
 
 def test_keys_that_older_release_marked_as_withheld_are_kept_and_logged_after_upgrade() -> None:
@@ -374,13 +374,15 @@ def test_keys_that_older_release_marked_as_withheld_are_kept_and_logged_after_up
 
 
 def test_no_hash_is_stored_for_tombstone_with_version_too_far_in_future() -> None:
-    assert dropped(offered(after_dropping(), Entry("far", WALL + 2 * MOST_AHEAD, None))) == set()
+    assert (
+        dropped(offered(after_dropping(), Entry("far", WALL + 2 * MAX_VERSION_LEAD, None))) == set()
+    )
 
 
 def test_oversized_outdated_or_future_entry_does_not_mark_node_stale() -> None:
     subject, large = after_dropping(max_state_bytes=40_000), b'"%b"' % (b"x" * 90_000)
     subject.hold(Entry("held", WALL, b"1"))
-    offered(subject, Entry("held", 1, large), Entry("far", WALL + 2 * MOST_AHEAD, large))
+    offered(subject, Entry("held", 1, large), Entry("far", WALL + 2 * MAX_VERSION_LEAD, large))
     assert subject.node.stale is None
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from gossip.core.limits import Limits
-from gossip.core.replica.entries import SIGNATURE
+from gossip.core.replica.entries import SIGNATURE_LENGTH
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.fields import to_json
 
@@ -15,12 +15,18 @@ def decoded(signature):
 
 @pytest.mark.parametrize("count", [1, 2])
 def test_entry_keeps_one_or_two_signatures(count):
-    assert decoded("A" * SIGNATURE * count).signature == "A" * SIGNATURE * count
+    assert decoded("A" * SIGNATURE_LENGTH * count).signature == "A" * SIGNATURE_LENGTH * count
 
 
 @pytest.mark.parametrize(
     "signature",
-    ["A" * (SIGNATURE - 1), "A" * (SIGNATURE + 1), "A" * SIGNATURE * 3, "!" * SIGNATURE, 5],
+    [
+        "A" * (SIGNATURE_LENGTH - 1),
+        "A" * (SIGNATURE_LENGTH + 1),
+        "A" * SIGNATURE_LENGTH * 3,
+        "!" * SIGNATURE_LENGTH,
+        5,
+    ],
     ids=["short", "long", "three", "not base64", "number"],
 )
 def test_malformed_signature_is_dropped_from_entry(signature):

@@ -4,7 +4,7 @@ import pytest
 
 from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
-from gossip.core.wire.export_lines import MOST_OTHERS, check_names, decode_line
+from gossip.core.wire.export_lines import MAX_UNKNOWN_FIELDS, check_names, decode_line
 
 
 @pytest.mark.parametrize(
@@ -30,7 +30,7 @@ def test_line_with_value_or_deleted_is_decoded(field, value):
 
 
 def test_number_of_unknown_fields_is_limited():
-    names = [f"zz{number}" for number in range(MOST_OTHERS)]
+    names = [f"zz{number}" for number in range(MAX_UNKNOWN_FIELDS)]
     check_names(names)
     with pytest.raises(EntryFault, match="`zzz` is no field"):
         check_names([*names, "zzz"])

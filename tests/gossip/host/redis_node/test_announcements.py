@@ -80,7 +80,7 @@ async def test_listener_waits_for_redis_and_logs_outage_once(server: Valkey) -> 
             await until(lambda: logs != [])
             # Announcing while Redis is down neither blocks nor raises an error.
             await announcements.announce(layer)
-            await asyncio.sleep(2 * announcements.RETRY)
+            await asyncio.sleep(2 * announcements.RETRY_DELAY)
             server.start()
             await announce_until_heard(layer, ears)
     assert [each["event"] for each in logs] == ["layer_failing", "layer_recovered"]

@@ -116,10 +116,10 @@ async def test_worker_counts_as_standby_only_after_seeing_active_worker_renew_le
     await redis.pexpire(LEASE, 20_000)
     for _ in range(2):
         assert not await standby.try_acquire()
-    assert not standby.stood_by
+    assert not standby.was_standby
     assert await active.renew(b"", 1)
     assert not await standby.try_acquire()
-    assert standby.stood_by
+    assert standby.was_standby
 
 
 @pytest.mark.slow

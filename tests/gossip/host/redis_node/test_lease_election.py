@@ -186,7 +186,7 @@ async def test_client_uses_socket_of_lease_holder_if_tcp_address_is_unreachable(
 async def test_client_avoids_socket_of_deposed_worker_and_logs_each_unreachable_address(
     world, closed_ports, monkeypatch
 ):
-    monkeypatch.setattr("gossip.rpc.client.RESTART_WITHIN", 0)
+    monkeypatch.setattr("gossip.rpc.client.RESTART_TIMEOUT", 0)
     first, second = closed_ports
     with capture_logs() as logs:
         settings = await republish(world, port=first, epoch=EPOCH + 1, secret="successor")

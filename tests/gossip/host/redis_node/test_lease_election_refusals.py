@@ -47,7 +47,7 @@ def publish(monkeypatch):
 
     monkeypatch.setattr(lease_election, "POLL_INTERVAL", 0.001)
     monkeypatch.setattr(lease_election, "worker_address", worker_address)
-    monkeypatch.setattr(Lease, "stood_by", True)
+    monkeypatch.setattr(Lease, "was_standby", True)
     monkeypatch.setattr(Lease, "try_acquire", try_acquire)
     return lambda *addresses: waiting.extend(addresses)
 

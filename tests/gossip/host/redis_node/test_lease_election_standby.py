@@ -32,7 +32,7 @@ def test_prolonged_absence_of_standby_causes_health_warning() -> None:
 
 def test_standby_that_took_over_warns_until_node_has_another_standby() -> None:
     lease = Standby()
-    monitor = StandbyMonitor(lease, stood_by=True, wall=lease.wall)
+    monitor = StandbyMonitor(lease, was_standby=True, wall=lease.wall)
     assert len(monitor.reasons) == 1
     lease.has_standby = True
     assert monitor.reasons == ()

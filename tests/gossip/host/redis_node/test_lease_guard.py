@@ -9,7 +9,7 @@ from structlog.testing import capture_logs
 
 from gossip.conf import load
 from gossip.host.redis.lease import Lease
-from gossip.host.redis.lease_guard import RENEWALS, TRUSTED, LeaseGuard
+from gossip.host.redis.lease_guard import RENEWALS_PER_TERM, TRUSTED, LeaseGuard
 from gossip.host.redis.outage import RedisOutage
 from gossip.runtime.interfaces import TakenOver
 from tests.support.fakes.loop_clock import advance_clock
@@ -176,7 +176,7 @@ async def test_worker_detects_takeover_through_database_while_redis_is_down(
 @pytest.mark.usefixtures("long_redis_timeouts")
 async def test_worker_renews_lease_until_another_worker_takes_over(redis: Redis) -> None:
     async def skip_to_next_renewal() -> None:
-        advance_clock(TERM / RENEWALS)
+        advance_clock(TERM / RENEWALS_PER_TERM)
         await asyncio.sleep(0.05)
 
     world = World(redis)

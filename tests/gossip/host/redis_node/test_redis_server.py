@@ -17,7 +17,7 @@ from gossip.core.errors import ConfigurationError
 from gossip.host.redis import server as redis_server
 from gossip.host.redis.client import open_redis
 from gossip.host.redis.server import SOCKET, local_redis, socket_url
-from gossip.utils.unix_sockets import LONGEST_PATH
+from gossip.utils.unix_sockets import MAX_PATH_BYTES
 from tests.support.fakes.loop_clock import advance_clock
 from tests.support.nodes.node_process import has_ended, suspend
 from tests.support.waiting import DEADLINE, eventually, until
@@ -125,7 +125,7 @@ async def test_stale_socket_of_crashed_local_redis_does_not_block_restart(data_d
 
 
 async def test_data_directory_too_long_for_socket_path_is_rejected(tmp_path: Path) -> None:
-    directory = tmp_path / ("d" * LONGEST_PATH)
+    directory = tmp_path / ("d" * MAX_PATH_BYTES)
     with pytest.raises(ConfigurationError, match="Set GOSSIP_DATA_DIR to a shorter path"):
         async with local_redis(directory):
             pass
@@ -144,13 +144,13 @@ async def test_server_that_exits_immediately_raises_configuration_error(
 async def test_unresponsive_server_is_stopped_and_raises_configuration_error(
     data_dir: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(redis_server, "START_WITHIN", 10 * DEADLINE)
+    monkeypatch.setattr(redis_server, "START_TIMEOUT", 10 * DEADLINE)
     started = put_in_path(tmp_path, monkeypatch, "exec sleep 60")
 
     async def probe_and_time_out(directory: Path) -> bool:
         responded = await responds(directory)
         if started.exists() and started.read_text().strip():
-            advance_clock(redis_server.START_WITHIN)
+            advance_clock(redis_server.START_TIMEOUT)
         return responded
 
     responds = redis_server._responds

@@ -34,8 +34,8 @@ class Past(EmptyPast):
 async def engine(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Engine]:
     monkeypatch.setattr(snapshot_cache, "POLL_INTERVAL", 0.001)
     monkeypatch.setattr(snapshot_cache, "LOCAL_POLL_INTERVAL", 0.001)
-    monkeypatch.setattr(snapshot_cache, "REFRESH", 3600.0)
-    monkeypatch.setattr(snapshot_cache, "REST", 0)
+    monkeypatch.setattr(snapshot_cache, "REFRESH_INTERVAL", 3600.0)
+    monkeypatch.setattr(snapshot_cache, "PAUSE_FACTOR", 0)
     caches["node"].delete("view")
     made = Engine(memory_components(Past(), interval=3600.0))
     await made.prepare()
@@ -79,7 +79,7 @@ async def test_unchanged_snapshot_is_rewritten_only_after_refresh_interval(
         await engine.interface.write("key", b"1")
         await polls.some()
         assert caches["node"].get("view") is None
-    monkeypatch.setattr(snapshot_cache, "REFRESH", 0.01)
+    monkeypatch.setattr(snapshot_cache, "REFRESH_INTERVAL", 0.01)
     async with snapshot_cache.publish_snapshots(settings.GOSSIP, engine):
         for _ in range(2):
             await until(lambda: caches["node"].delete("view"))

@@ -184,7 +184,7 @@ async def test_announced_port_that_stays_closed_is_not_served(
     async def refuse(*_):
         raise ConnectionRefusedError
 
-    monkeypatch.setattr(vacancy, "LISTENS_WITHIN", 0)
+    monkeypatch.setattr(vacancy, "LISTEN_TIMEOUT", 0)
     monkeypatch.setattr(asyncio, "open_connection", refuse)
     announced.add(settings.port)
     found = Vacancy(settings, redis, own_redis=False)

@@ -53,7 +53,7 @@ class Shop(AppConfig):
 
     def ready(self):
         # Use a long timeout by default, so that signal startup doesn't time out on a busy machine.
-        wsgi.START_WITHIN = float(os.environ.get("START_WITHIN", "20"))
+        wsgi.START_TIMEOUT = float(os.environ.get("START_TIMEOUT", "20"))
         entry_changed.connect(forget_price)
         message_received.connect(note_message)
         messages_missed.connect(note_message)

@@ -21,7 +21,7 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.runtime.history import MAX_RECORDS, Record
 from gossip.runtime.interfaces import EpochOver, Journal, OnCommit, OnFailure
-from gossip.stores.backlog import RECORDS
+from gossip.stores.backlog import MAX_QUEUED_RECORDS
 from gossip.stores.journal import DatabaseJournal
 from gossip.stores.loading import Epoch, begin_epoch, load_entries, load_history, load_peers
 from gossip.stores.migrating import prepare_database
@@ -143,7 +143,7 @@ def store(
 ) -> Iterator[Store]:
     # Raise the close timeout. No database hangs in these tests, but on a busy machine `close` could
     # give up on a slow one.
-    monkeypatch.setattr("gossip.stores.journal.CLOSING", 30.0)
+    monkeypatch.setattr("gossip.stores.journal.JOIN_TIMEOUT", 30.0)
     with django_db_blocker.unblock(), ExitStack() as opened:
         if request.param == "sqlite":
             directory: Path = request.getfixturevalue("tmp_path")
@@ -273,7 +273,7 @@ async def test_history_records_beyond_max_records_are_deleted(store: Store) -> N
 async def test_newest_history_records_are_kept_during_database_failure(store: Store) -> None:
     writers = Writers(store)
     with store.failing():
-        for number in range(1, RECORDS + 3):
+        for number in range(1, MAX_QUEUED_RECORDS + 3):
             writers.journal.store_record(Record(number, 5, "trouble"))
         writers.commit(1, entry("mine"))
         await writers.answered(1)
@@ -282,7 +282,7 @@ async def test_newest_history_records_are_kept_during_database_failure(store: St
     kept = [record.number for record in await store.history()]
     # Check only the newest records. The oldest may already have been in a transaction, and so have
     # escaped being dropped.
-    assert kept[-RECORDS:] == [*range(3, RECORDS + 3)]
+    assert kept[-MAX_QUEUED_RECORDS:] == [*range(3, MAX_QUEUED_RECORDS + 3)]
 
 
 async def test_backlog_counts_each_key_and_member_once(store: Store) -> None:

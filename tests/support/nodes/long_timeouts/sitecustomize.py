@@ -11,16 +11,16 @@ SECONDS = 100.0
 
 TIMEOUTS = {
     "gossip.conf.backends": ["SERVER_TIMEOUT"],
-    "gossip.dashboard.views": ["WITHIN"],
-    "gossip.host.development": ["START_WITHIN"],
+    "gossip.dashboard.views": ["HISTORY_TIMEOUT"],
+    "gossip.host.development": ["START_TIMEOUT"],
     "gossip.host.embedded": ["START_TIMEOUT"],
     "gossip.host.redis.client": ["CALL_TIMEOUT"],
-    "gossip.host.runner": ["STOP_WITHIN"],
-    "gossip.rpc.client": ["CONNECT_WITHIN", "RESPONSE_TIMEOUT"],
-    "gossip.rpc.remote": ["BLOCK_WITHIN"],
-    "gossip.runtime.connections": ["CLOSE_WITHIN"],
-    "gossip.runtime.driver": ["CLOSE_WITHIN"],
-    "gossip.runtime.engine": ["LEAVE_WITHIN"],
+    "gossip.host.runner": ["STOP_TIMEOUT"],
+    "gossip.rpc.client": ["CONNECT_TIMEOUT", "RESPONSE_TIMEOUT"],
+    "gossip.rpc.remote": ["BLOCKING_TIMEOUT"],
+    "gossip.runtime.connections": ["SHUTDOWN_TIMEOUT"],
+    "gossip.runtime.driver": ["SHUTDOWN_TIMEOUT"],
+    "gossip.runtime.engine": ["LEAVE_TIMEOUT"],
     "gossip.services.dispatch": ["TIMEOUT"],
 }
 

@@ -9,10 +9,10 @@ ALL := -o testpaths=tests
 test-full: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## Run all tests (as root, this also installs the Debian packages they need)
 	@$(PYTEST) $(ALL) $(ARGS)
 
-test-rest: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## Like test-full, but skip the tests that make test runs
+test-rest: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## Like `make test-full`, but skip the quick tests, which `make test` runs
 	@$(PYTEST) $(ALL) -m "not quick" $(ARGS)
 
-test-quick: test ## An alias for make test
+test-quick: test ## An alias for `make test`
 
 # Print the report even if tests fail. Measuring coverage makes the nodes slower and increases their
 # memory use, which can cause failures.
@@ -42,12 +42,12 @@ NEWEST_PYTHON ?= python3.15
 test-newest: ## Run the quick and slow tests with the newest supported Python and Django
 	@$(MAKE) test SUBJECTS=tests PYTHON=$(NEWEST_PYTHON) VENV=.venv-newest
 
-# Each combination of Python and Django has its own virtual environment. The output file starts as a
-# copy of constraints.txt, and uv keeps existing pins where it can. As a result, only Django and the
-# packages that conflict with it change version.
+# Each combination of Python and Django has its own virtual environment. test-django copies
+# constraints.txt into that environment, and uv updates the copy, keeping existing pins where it
+# can. As a result, only Django and the packages that conflict with it change version.
 PYTHON_VERSION = $(shell $(PYTHON) -c 'import sys; print("%d.%d" % sys.version_info[:2])')
 COMBINATION = .venv-python$(PYTHON_VERSION)-django$(DJANGO)
-test-django: venv-uv ## Run the quick tests with given versions, such as PYTHON=python3.13 DJANGO=6.0
+test-django: venv-uv ## Run the quick tests with the given versions, such as PYTHON=python3.13 DJANGO=6.0
 	$(if $(DJANGO),,$(error DJANGO is not set. Specify a Django version, for example: make test-django DJANGO=5.2))
 	$(if $(PYTHON_VERSION),,$(error Could not run $(PYTHON). Set PYTHON to an installed Python interpreter))
 	@$(COMBINATION)/bin/python -c "" 2> /dev/null || $(PYTHON) -m venv --clear $(COMBINATION)
@@ -107,7 +107,7 @@ prove-state: venv-dev ## Check data consistency in 1,000 simulated clusters with
 prove-members: venv-dev ## Check the member lists and health reports of 200 large simulated clusters
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_members $(ARGS)
 
-prove-new-seeds: venv-dev ## Run prove-state and prove-members with new random seeds (options in ARGS)
+prove-new-seeds: venv-dev ## Run `make prove-state` and `make prove-members` with new random seeds (options in ARGS)
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_new_seeds $(ARGS)
 
 prove-crash: venv-dev ## Test crash recovery by killing nodes at random times

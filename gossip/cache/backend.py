@@ -210,9 +210,10 @@ class GossipCache(BaseCache):
         if found is None:
             raise ImproperlyConfigured(
                 "clear() would delete all data in the cluster, not only this cache's keys. Set a"
-                " KEY_PREFIX for this cache in CACHES. A new prefix hides its existing keys,"
-                " including any saved constance settings. If the cache has a KEY_FUNCTION, that"
-                " function must begin each key with the prefix and '/' or ':'."
+                " KEY_PREFIX for this cache in CACHES. A new KEY_PREFIX hides the cache's existing"
+                " keys, including any saved django-constance settings. If the cache has a"
+                " KEY_FUNCTION, each key that it returns must start with '<KEY_PREFIX>/' or"
+                " '<KEY_PREFIX>:'."
             )
         return found
 

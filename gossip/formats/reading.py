@@ -111,8 +111,9 @@ class Reader:
             if self._wants(key := _key(_object(item), item.line), item.line):
                 yield item.line, self._versioned(key, item)
         raise ArchiveFault(
-            f"The export ends unexpectedly after {count} entries. The entry count is missing from"
-            f" line {self._scanner.line}. {INCOMPLETE}"
+            f"The export ends unexpectedly after {count} entries. A complete export ends with a"
+            " line that states the number of entries, but this file stops at line"
+            f" {self._scanner.line} without one. {INCOMPLETE}"
         )
 
     def _list(self) -> Iterator[NumberedEntry]:

@@ -152,9 +152,10 @@ class Vacancy:
             epoch = 0 if ours.incarnation is None else stored_epoch(alias) or 0
         if self._last.epoch > epoch or not _continues(self._last.store, name, ours):
             raise ConfigurationError(
-                f"The last worker with GOSSIP_REDIS_PREFIX={prefix!r} used a database other than"
-                f" {name}. Check GOSSIP_DATA_DIR, unless you have moved, restored or deleted the"
-                " data on purpose."
+                f"The worker that ran most recently with GOSSIP_REDIS_PREFIX={prefix!r} had"
+                f" different data from what is now in {name}. If you moved, restored or deleted"
+                " the node's data on purpose, you don't need to change any setting. Otherwise,"
+                " check GOSSIP_DATA_DIR."
             )
         return ours
 

@@ -324,7 +324,7 @@ def test_clear_raises_unless_keys_start_with_prefix_and_separator(make: Any, par
 
 
 def test_clear_error_warns_that_new_prefix_hides_existing_data(make: Any) -> None:
-    with pytest.raises(ImproperlyConfigured, match=r"hides .* existing keys.* constance settings"):
+    with pytest.raises(ImproperlyConfigured, match=r"hides .* existing keys.*-constance settings"):
         make().clear()
 
 

@@ -208,14 +208,14 @@ def test_rungossip_does_not_replace_worker_that_had_other_data(node, tmp_path, o
         shutil.rmtree(node.data_dir)
         other = other.rename(node.data_dir)
     process = node.rungossip(GOSSIP_DATA_DIR=str(other))
-    assert_stays_web_process(process, f"a database other than {other / SQLITE_FILE}")
+    assert_stays_web_process(process, f"different data from what is now in {other / SQLITE_FILE}")
 
 
 def test_rungossip_behind_daphne_warns_if_last_worker_had_other_data(node):
     node.run_once()
     shutil.rmtree(node.data_dir)
     logged(daphne := node.daphne(), "listening")
-    assert "a database other than" in logged(node.rungossip(), "store_differs")
+    assert "had different data from" in logged(node.rungossip(), "store_differs")
     daphne.wait_ready()
 
 

@@ -130,7 +130,7 @@ async def test_database_of_last_worker_is_accepted(settings, redis, remember, la
 async def test_database_that_last_worker_did_not_use_is_rejected(settings, redis, remember, last):
     await remember(**last)
     found = await confirmed(settings, redis)
-    with pytest.raises(ConfigurationError, match="used a database other than"):
+    with pytest.raises(ConfigurationError, match="had different data from"):
         await found.check_data()
     with capture_logs() as logs:
         await found.warn_of_other_data()
@@ -161,7 +161,7 @@ async def test_process_stops_campaigning_when_worker_appears(settings, redis, an
 async def test_database_is_checked_again_after_lost_election(settings, redis):
     found = await confirmed(settings, redis)
     await redis.set("{gossip}:epoch", 7)
-    with pytest.raises(ConfigurationError, match="used a database other than"):
+    with pytest.raises(ConfigurationError, match="had different data from"):
         await found.fill(election(False, True))
 
 

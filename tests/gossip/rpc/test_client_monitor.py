@@ -96,3 +96,35 @@ async def test_call_raises_unavailable_if_worker_is_lost_as_wait_ends(monkeypatc
     monkeypatch.setattr(client, "wait_connected", AsyncMock())
     with pytest.raises(Unavailable, match="no worker of this node answers"):
         await client.call(Worker.get, "k")
+
+
+async def search_three_times(world, client):
+    world.find.reset_mock()
+    for count in (1, 2, 3):
+        client.reconnect_now()
+        await until(lambda count=count: world.find.await_count >= count)
+
+
+@pytest.mark.parametrize(("seconds", "events"), [(0, ["worker_failing"]), (INTERVAL, [])])
+async def test_graceful_stop_is_logged_as_outage_only_after_restart_timeout(
+    world, monkeypatch, seconds, events
+):
+    monkeypatch.setattr("gossip.rpc.client.RESTART_TIMEOUT", seconds)
+    client = await world.connect()
+    world.find.return_value = None
+    with capture_logs() as logs:
+        await world.server.close()
+        await until(lambda: not client.connected)
+        await search_three_times(world, client)
+    assert [line["event"] for line in logs] == events
+
+
+async def test_client_that_never_found_worker_logs_no_outage(world, monkeypatch):
+    monkeypatch.setattr("gossip.rpc.client.RESTART_TIMEOUT", 0)
+    world.find.return_value = None
+    client = RpcClient(world.find)
+    world.stack.push_async_callback(client.close)
+    with capture_logs() as logs:
+        await client.begin()
+        await search_three_times(world, client)
+    assert logs == []

@@ -7,7 +7,7 @@ from gossip.core.members.tags import checked_value
 
 
 @pytest.mark.parametrize(
-    ("value", "message"), [("cut \ud83d", "not valid Unicode"), (5, "text, not int")], ids=ascii
+    ("value", "message"), [("cut \ud83d", "not valid Unicode"), (5, "string, not int")], ids=ascii
 )
 def test_invalid_tag_value_raises_error_with_cause(value, message):
     with pytest.raises(EntryFault, match=message):

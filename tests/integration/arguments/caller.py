@@ -123,7 +123,8 @@ class Caller:
             [(each.record.node_id, each.record.tags) for each in services.members("all")],
             self.heard() if sends else [],
         ]
-        return re.sub(r"0x\w+|\d+", "N", repr(seen))
+        # Replace whole times, because `repr()` omits their seconds and microseconds if those are 0.
+        return re.sub(r"datetime\([^)]*\)|0x\w+|\d+", "N", repr(seen))
 
     def call(self, where, make, folder):
         """Make a call with one place replaced, and return its result or its exception."""

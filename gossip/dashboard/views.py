@@ -45,7 +45,7 @@ HISTORY_TIMEOUT: Final = 1.0
 """The number of seconds that the page waits for the worker to return the node's history."""
 MAX_TROUBLE_EVENTS: Final = 100
 """How many `trouble` events to read from the history, to find when the current problems began."""
-MAX_DOTS: Final = 120
+PIPS: Final = 120
 """The maximum number of members shown as dots in the overview. This many fit on a phone."""
 MAX_RECENT_ITEMS: Final = 5
 """The number of recent events that the overview shows."""
@@ -252,12 +252,12 @@ def _context(seen: Snapshot) -> dict[str, Any]:
 def _overview(seen: Snapshot) -> dict[str, Any]:
     counts = Counter(seen.node.by_status)
     del counts["inactive"]
-    pips = [status for status in queries.WORST_FIRST for _ in range(min(counts[status], MAX_DOTS))]
+    pips = [status for status in queries.WORST_FIRST for _ in range(min(counts[status], PIPS))]
     records = seen.history.records if seen.history else []
     return {
         "counts": summaries.by_status(seen.node.by_status),
-        "pips": pips[:MAX_DOTS],
-        "pips_left_out": max(0, counts.total() - MAX_DOTS),
+        "pips": pips[:PIPS],
+        "pips_left_out": max(0, counts.total() - PIPS),
         "picture": charts.picture(seen.node.me, seen.members) if _is_drawn(seen.node) else None,
         "completeness": facts.completeness(seen.node),
         "quota": facts.quota(seen.node),

@@ -100,7 +100,7 @@ class ConsoleHandler(logging.Handler):
             STDERR.write_escaped(f"{self._line(logging.getLevelName(level), text, label)}\n")
 
     def _is_first_report(self, event: str, text: str) -> bool:
-        """Return False if another part of this process has just said the same about Redis."""
+        """Record a line about Redis. Return False if another event has just had the same text."""
         is_recent = monotonic() - self._reported_at < REPEAT_AFTER
         if text != self._last_report or event in self._reporters or not is_recent:
             self._last_report, self._reported_at, self._reporters = text, monotonic(), set()

@@ -223,6 +223,8 @@ class WriteQueue:
         try:
             # Queue for the gate first. Otherwise, each write of a busy key would join that queue
             # only after the previous one had left it, and wait for many writes that came later.
+            # The price is that large values that wait for a batch of their key occupy slots. If
+            # they occupy all of them, the large values of other keys wait for that batch too.
             async with gate:
                 for key in keys:
                     while next(iter(self._lines[key])) is not turn:
@@ -231,14 +233,14 @@ class WriteQueue:
                 if is_batch:
                     await self._let_links_drain(BATCH_DELAY * weight / _LIMITS.batch_bytes)
                 request = self._submit_batch(writes, copies)
-                self._leave_queues(keys, turn)
+                self._leave_lines(keys, turn)
                 reply = await self._commit(request)
             return await reply
         finally:
-            self._leave_queues(keys, turn)
+            self._leave_lines(keys, turn)
             self._large_bytes -= weight
 
-    def _leave_queues(self, keys: set[str], turn: asyncio.Event) -> None:
+    def _leave_lines(self, keys: set[str], turn: asyncio.Event) -> None:
         """Remove a write from the lines of its keys, and wake the first write of each line.
 
         This empties `keys`, so a second call does nothing.

@@ -70,7 +70,8 @@ def _emit(level: int, event: str, /, exc_info: Any, **fields: object) -> None:
         depth = next((at for at, (frame, _) in stack if frame.f_globals is not globals()), 1)
         extra = {NAME: fields}
         # Without any handler, Python prints the bare message, so give a person a sentence.
-        # Don't rely on `isatty`, because a program may replace `sys.stderr` with any writer.
+        # A program may replace `sys.stderr` with an object that has no `isatty`. In that case,
+        # `bool()` is called instead, and returns False.
         is_for_person = not logger.hasHandlers() and getattr(sys.stderr, "isatty", bool)()
         text = in_line(describe(fields)) if is_for_person else logfmt(fields)
         logger.log(level, text, exc_info=exc_info or None, extra=extra, stacklevel=depth)

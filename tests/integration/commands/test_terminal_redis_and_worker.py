@@ -1,4 +1,4 @@
-"""On a terminal, an outage of Redis or a missing worker is one warning, and one line at its end."""
+"""Tests for what a terminal shows while Redis is down or the worker is missing."""
 
 import re
 import signal

@@ -33,7 +33,10 @@ Token: TypeAlias = Annotated[
     ),
 ]
 Json: TypeAlias = Annotated[bool, typer.Option("--json", help="Print one JSON object per line.")]
-COPIES: Final = "Wait until this many nodes have stored the write. Use `all` for every node."
+COPIES: Final = (
+    "Wait until this many nodes have stored the write. `all` waits only for the active nodes,"
+    " and skips any that have failed or were stopped."
+)
 CopiesText: TypeAlias = Annotated[str | None, typer.Option(metavar="NUMBER|all", help=COPIES)]
 Value: TypeAlias = Annotated[
     str | None,

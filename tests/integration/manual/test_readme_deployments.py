@@ -13,7 +13,13 @@ from tests.support.child_process import ROOT, run_command
 from tests.support.clients.admin_browser import NAME, PASSWORD, Browser
 from tests.support.clients.node_client import Client
 from tests.support.clients.terminal import OnTerminal
-from tests.support.docs.manual import Command, console_blocks, text_of
+from tests.support.docs.manual import (
+    Command,
+    code_blocks,
+    console_blocks,
+    named_python_files,
+    text_of,
+)
 from tests.support.docs.manual_shell import ManualShell
 from tests.support.network.network_namespace import (
     Machine,
@@ -23,6 +29,7 @@ from tests.support.network.network_namespace import (
 )
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.servers.redis_server import valkey
+from tests.support.sites.temporary_projects import append_to_files
 from tests.support.system import program
 from tests.support.waiting import DEADLINE, eventually
 
@@ -62,9 +69,13 @@ class Terminal(ManualShell):
                 within = DEADLINE if command.text.startswith("curl") else 0
                 self.run(command._replace(shown=command.shown or "…"), within=within)
 
+    def exported(self):
+        """Return the variables that a command in this terminal would inherit."""
+        variables = self.execute("env -0").stdout.split("\0")[:-1]
+        return dict(each.split("=", 1) for each in variables)
+
     def serve(self, text):
-        exported = self.execute("env -0").stdout.split("\0")[:-1]
-        environment = dict(each.split("=", 1) for each in exported)
+        environment = self.exported()
         command = ["bash", "-c", f"exec env {self.localize(text)}"]
         self.server = self.enter_context(OnTerminal(command, cwd=self.checkout, env=environment))
         self.servers.append(self.server)
@@ -122,6 +133,7 @@ def follow_readme(directory):
     with Computer("10.0.0.1", directory) as first, Computer("10.0.0.2", directory) as second:
         first.run(lambda: follow_quick_start(first))
         first.run(lambda: deploy_with_redis(first))
+        first.run(lambda: use_in_django_site(first))
         # The worst checkout for the second machine is a copy, which has the first one's nodes.
         shutil.copytree(first.checkout, second.checkout, True, shutil.ignore_patterns(".venv"))
         (second.checkout / ".venv").symlink_to(first.checkout / ".venv")
@@ -142,7 +154,7 @@ def follow_quick_start(computer):
 
 
 def deploy_with_redis(computer):
-    start_worker, start_daphne, run_tests = console_blocks(
+    start_worker, start_daphne, reset, run_tests = console_blocks(
         "README.md", "Run it with Daphne, a worker and Redis"
     )
     worker, daphne, _ = computer.terminals
@@ -161,14 +173,51 @@ def deploy_with_redis(computer):
         assert "localhost:3001" in browser.get(pages["Members"])
         daphne.press_ctrl_c()
         worker.press_ctrl_c()
+        follow_no_worker_message(worker, daphne, start_daphne[-1])
+    for terminal in worker, daphne:
+        terminal.type(reset)
+        assert "GOSSIP_REDIS_URL" not in terminal.exported(), "later commands would use Redis"
     worker.type(run_tests)
+
+
+def follow_no_worker_message(worker, daphne, start_daphne):
+    """Start only Daphne, and type the command that a rejected write suggests."""
+    client = Client(3001)
+    daphne.type([start_daphne])
+    # This Daphne is right to warn that it has no worker, so leave it out of `warnings()`.
+    daphne.servers.remove(daphne.server)
+    rejected = client.post("banner", "Open again")
+    assert rejected.status == 503
+    [suggested] = re.findall(r"No worker .*`(.+)`", rejected.json["message"])
+    worker.type([Command(suggested)])
+    eventually(lambda: client.set("banner", "Open again"))
+    # A worker that didn't inherit the Redis URL wouldn't hold the lease in Redis.
+    assert f':{worker.server.child.pid}"}}' in eventually(lambda: worker_info(client))
+    daphne.press_ctrl_c()
+    worker.press_ctrl_c()
+
+
+def worker_info(client):
+    return "".join(re.findall(r"(?m)^gossip_worker_info.*", client.get("/metrics").body.decode()))
+
+
+def use_in_django_site(computer):
+    """Follow the section for a Django site in Daphne's terminal, with whatever it has exported."""
+    terminal, site, readme = computer.terminals[1], computer.home / "shop", text_of("README.md")
+    # The terminal's `PYTHONPATH` replaces `pip install`, which needs a package index.
+    terminal.type([Command("cd ~ && django-admin startproject shop && cd shop")])
+    append_to_files(site / "shop", dict(named_python_files(readme)))
+    [session] = code_blocks(readme, "pycon")
+    (site / "session.txt").write_text(session)
+    check = "import doctest; print(doctest.testfile('session.txt', module_relative=False))"
+    terminal.run(Command(f'python manage.py shell -c "{check}"', "…failed=0, attempted=3)"))
 
 
 def connect_two_machines(first, second):
     configure, start_first, start_second, check_health = console_blocks(
         "README.md", "Connect two machines"
     )
-    # Reuse the worker's terminal, with any variables that the reader has exported there.
+    # Reuse the worker's and Daphne's terminals, with any variables that the reader has exported.
     here, there = first.terminals[0], second.run(second.open_terminal)
     # The machines have no SSH server.
     here.install("scp", ["cp"])
@@ -178,8 +227,8 @@ def connect_two_machines(first, second):
 
     assert '"status":"healthy"' in check_health[0].shown
     encrypted = Command("curl localhost:3001/gossip/peers", '…"encryption":"keys"…')
-    for computer in first, second:
-        computer.run(computer.open_terminal).type([*check_health, encrypted])
+    for terminal in first.terminals[1], second.run(second.open_terminal):
+        terminal.type([*check_health, encrypted])
     first.run(lambda: Client(3001).set("greeting", "Hello"))
     second.run(lambda: eventually(lambda: Client(3001).data() == {"greeting": "Hello"}))
     for address in "10.0.0.1", "10.0.0.2":

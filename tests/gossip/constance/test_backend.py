@@ -20,6 +20,7 @@ from pytest_django import Settings
 from structlog.testing import capture_logs
 
 from gossip import checks, services
+from gossip.signals import entry_changed
 from gossip.testing import memory_node
 from tests.support.clients.raw_sockets import listens
 from tests.support.docs.manual import python_files
@@ -236,6 +237,49 @@ def test_undecodable_value_returns_default_and_logs_one_error(
     assert services.get(entry.key) == entry
     setattr(config, key, other)
     assert getattr(config, key) == other
+
+
+@pytest.fixture
+def manual_receiver(config: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Connect the manual's `entry_changed` receiver, which prints the setting that changed."""
+    monkeypatch.setattr("constance.config", config)
+    (source,) = python_files("docs/django/constance.md", "receivers.py")
+    module: dict[str, Any] = {}
+    exec(source, module)
+    yield
+    entry_changed.disconnect(module["print_setting"])
+
+
+def send_entry_changed(entry: services.Entry) -> None:
+    """Send the signal for an entry, because the in-memory node doesn't send signals."""
+    entry_changed.send(sender=None, key=entry.key, entry=entry)
+
+
+@pytest.mark.usefixtures("manual_receiver")
+@pytest.mark.parametrize("prefix", ["", "shop"])
+def test_manual_receiver_prints_decoded_value_and_default_after_delete(
+    config, settings, capsys, prefix
+):
+    if prefix:
+        ours = {"BACKEND": "gossip.cache.GossipCache", "KEY_PREFIX": prefix}
+        settings.CACHES = {"default": LOCAL, "gossip": ours}
+    config.OPEN = False
+    (saved,) = services.entries()
+    assert saved.key.startswith(prefix)
+    assert saved.data == '{"__type__": "default", "__value__": false}'
+    send_entry_changed(saved)
+    assert capsys.readouterr().out == "OPEN False\n"
+    send_entry_changed(services.delete(saved.key))
+    assert capsys.readouterr().out == "OPEN True\n"
+    send_entry_changed(services.set(saved.key, False))
+    assert capsys.readouterr().out == "OPEN False\n"
+
+
+@pytest.mark.usefixtures("manual_receiver")
+@pytest.mark.parametrize("key", ["constance/REMOVED", "flags/OPEN", "OPEN"])
+def test_manual_receiver_ignores_key_that_is_not_a_setting(capsys, key):
+    send_entry_changed(services.set(key, True))
+    assert capsys.readouterr().out == ""
 
 
 AT_IMPORT = "from constance import config\nprint(__name__, 'has', config.ROWS, flush=True)\n"

@@ -62,7 +62,7 @@ def fixed_limits(node: NodeSettings) -> Iterator[str]:
     """
     if node.suspicion_timeout_given and node.suspicion_timeout >= _MIN_TIMEOUT_MS:
         yield (
-            f"GOSSIP_SUSPICION_TIMEOUT is {node.suspicion_timeout}, so detecting an unresponsive"
+            f"GOSSIP_SUSPICION_TIMEOUT is {node.suspicion_timeout}, so detecting a silent"
             f" member takes at least {node.suspicion_timeout / 1000:g} seconds. Unset it to detect"
             f" one in about {2 * node.probe_interval / 1000:g} seconds."
         )

@@ -112,8 +112,8 @@ class Reader:
                 yield item.line, self._versioned(key, item)
         raise ArchiveFault(
             f"The export ends unexpectedly after {count} entries. A complete export ends with a"
-            " line that states the number of entries, but this file stops at line"
-            f" {self._scanner.line} without one. {INCOMPLETE}"
+            " line that states the number of entries, which should be on line"
+            f" {self._scanner.line}. {INCOMPLETE}"
         )
 
     def _list(self) -> Iterator[NumberedEntry]:

@@ -114,8 +114,8 @@ class _LockElection:
         if presence.lacks_redis(self._settings):
             # Only warn, because the operator may be moving the node away from Redis.
             detail = (
-                "This node's web server uses Redis, but this process doesn't, so the server can't"
-                " reach it. Set the same GOSSIP_REDIS_URL for this process, and restart it."
+                "This node's web server uses Redis, but this process doesn't, so the server may not"
+                " find it. Set the same GOSSIP_REDIS_URL for this process, and restart it."
             )
             _log.warning("settings", detail=detail)
         if taken is not None and (holder := taken.holder):

@@ -58,7 +58,7 @@ def database_error(alias: str, problem: object) -> ConfigurationError:
     if error_code(problem) == "SQLITE_CANTOPEN":
         return open_error(alias)
     if error_code(problem).startswith(("SQLITE_BUSY", "55P03")):  # 55P03 is from PostgreSQL.
-        locked = "is locked by another process, such as a backup. Run this command again later."
+        locked = "is locked by another process, such as a backup. Try again when it has finished."
         return ConfigurationError(f"the database {database_name(alias)} {locked}")
     return _refusal(alias, diagnosis(alias, problem))
 

@@ -326,7 +326,7 @@ def test_suspicion_timeout_meant_as_seconds_is_explained_only_once() -> None:
 
 def test_startup_log_mentions_explicit_suspicion_timeout_and_hop_limit() -> None:
     timeout, hops = fixed_limits(settings(GOSSIP_SUSPICION_TIMEOUT="30000", GOSSIP_MAX_TTL="5"))
-    assert "detecting an unresponsive member takes at least 30 seconds" in timeout
+    assert "detecting a silent member takes at least 30 seconds" in timeout
     assert "Unset it to detect one in about 2 seconds" in timeout
     assert hops.startswith("GOSSIP_MAX_TTL is 5,")
 

@@ -95,7 +95,7 @@ def test_many_entries_are_exported_in_batches(alias: str) -> None:
         (lambda lines: lines[1:], "doesn't begin"),
         (lambda lines: [b"\xff\n", *lines[1:]], "line 1: invalid JSON"),
         (lambda lines: [lines[0].replace(b":1", b":2"), *lines[1:]], "format version 2"),
-        (lambda lines: lines[:-1], "ends unexpectedly after 3 entries"),
+        (lambda lines: lines[:-1], "ends unexpectedly after 3 entries.* should be on line 5"),
         (lambda lines: [*lines[:-2], lines[-1]], "has 2 entries, but the count on this line is 3"),
         (lambda lines: [*lines[:-1], lines[-1][:-3]], "line 5: "),
         (

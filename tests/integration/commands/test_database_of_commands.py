@@ -20,7 +20,7 @@ __all__ = ["database", "settings"]
 
 CREATE = ("createsuperuser", "--no-input", "--username", "ada", "--email", "ada@node.example")
 EXPORT = ("gossip", "export", "-")
-LOCKED = " is locked by another process, such as a backup. Run this command again later."
+LOCKED = " is locked by another process, such as a backup. Try again when it has finished."
 
 
 @pytest.mark.parametrize(

@@ -99,7 +99,9 @@ async def test_write_ahead_log_shrinks_after_long_read_ends(alias, file):
 
         async def commit(numbers):
             for number in numbers:
-                journal.commit(RequestId(number), large("k", number))
+                # Use a new key each time, because newer versions of SQLite log fewer pages when
+                # they overwrite a row with the same value.
+                journal.commit(RequestId(number), large(f"k{number}", 1))
                 await answers.wait(number)
 
         with closing(sqlite3.connect(file, isolation_level=None)) as reader:

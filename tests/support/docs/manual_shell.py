@@ -136,6 +136,7 @@ class CheckoutShell(ManualShell):
             "~/": f"{home}/",
             "/var/backups": f"{home}/backups",
             " state.jsonl": f" {home}/state.jsonl",
+            " config.jsonl": f" {home}/config.jsonl",
             ".venv/bin/daphne": ".venv/bin/python -m daphne",
             # Skip the prompts, because the test can't answer them.
             "createsuperuser": "createsuperuser --noinput",

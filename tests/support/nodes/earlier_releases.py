@@ -22,6 +22,7 @@ EARLIER_RELEASES = {
     "0.10.0": "1ec30163",
     "0.11.0": "98d366e0",
     "0.12.0": "b4b5520f",
+    "0.13.0": "d00ff81d",
 }
 """The commit of every earlier release by version, from the oldest to the newest."""
 NEWEST_RELEASE = list(EARLIER_RELEASES)[-1]

@@ -59,6 +59,7 @@ _PER_NODE_VARIABLES: Final = frozenset(
         *("GOSSIP_BOOTSTRAP_PEERS", "P2P_BOOTSTRAP_PEERS", "P2P_PORT"),
         # This program reads from the nodes over plain HTTP, and without a token.
         *("GOSSIP_TLS_CERT_FILE", "GOSSIP_TLS_KEY_FILE", "GOSSIP_READ_ACCESS"),
+        *("GOSSIP_API_TOKENS", "GOSSIP_READ_TOKENS", "GOSSIP_TOKENS_FILE"),
     }
 )
 

@@ -8,6 +8,7 @@ from django.conf import settings
 
 from gossip.conf import data_dir
 from gossip.core.context import CloseCode
+from gossip.core.wire.addresses import place
 from gossip.runtime import registry
 from gossip.runtime.interfaces import Hub, OpenLink
 from gossip.runtime.websocket import truncate_reason
@@ -105,7 +106,7 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
         else:
             self._link = hub.opened(
                 self,
-                remote_is_loopback=Client.of_scope(self.scope).is_local,
+                remote_is_loopback=_is_local(self.scope),
                 tls=came_by_tls(self.scope),
             )
 
@@ -193,6 +194,20 @@ def came_by_tls(scope: Scope) -> bool:
     """Return True if the peer uses TLS, according to the server or to `X-Forwarded-Proto`."""
     schemes = (value.lower() for name, value in scope["headers"] if name == b"x-forwarded-proto")
     return scope.get("scheme") == "wss" or any(value in (b"https", b"wss") for value in schemes)
+
+
+def _is_local(scope: Scope) -> bool:
+    """Return True if the peer is on this machine.
+
+    A node without a cluster key admits every such peer, so it applies the stricter rule for callers
+    without credentials.
+    """
+    node, client = settings.GOSSIP, Client.of_scope(scope)
+    if not node.local_peers_only:
+        return client.is_local
+    # Nodes on one machine may share a bootstrap list whose names all lead to that machine.
+    aliases = {place(url).host for url in node.bootstrap_peers}
+    return node.trusts_this_machine and client.is_direct(aliases)
 
 
 def _origin_is_allowed(scope: Scope) -> bool:

@@ -28,11 +28,11 @@ SPECTACULAR_SETTINGS = {
                 "type": "http",
                 "scheme": "bearer",
                 "description": (
-                    "Writing requires a token from GOSSIP_API_TOKENS, or a scoped token from"
-                    " GOSSIP_TOKENS_FILE. A node that has no tokens accepts writes only from its"
-                    " own machine, and only if it listens on loopback or has"
-                    " GOSSIP_HTTP_ACCESS=local. Reading requires a token only with"
-                    " GOSSIP_READ_ACCESS=token. Tokens from GOSSIP_READ_TOKENS can only read."
+                    "Requests need a token from GOSSIP_API_TOKENS, or a scoped token from"
+                    " GOSSIP_TOKENS_FILE. Tokens from GOSSIP_READ_TOKENS can only read. A node"
+                    " that has no tokens serves only its own machine, and only if it isn't behind"
+                    " a proxy, and listens on loopback or has GOSSIP_HTTP_ACCESS=local. With"
+                    " GOSSIP_READ_ACCESS=open, anyone can read."
                 ),
             }
         }

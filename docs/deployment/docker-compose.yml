@@ -45,7 +45,7 @@ x-node: &node
     # docs/operating/cluster-keys.md.
     GOSSIP_ADMISSION: ${GOSSIP_ADMISSION:-require}
     GOSSIP_API_TOKENS: ${GOSSIP_API_TOKENS:?set it in .env beside this file}
-    GOSSIP_READ_ACCESS: ${GOSSIP_READ_ACCESS:-open}
+    GOSSIP_READ_ACCESS: ${GOSSIP_READ_ACCESS:-}
     GOSSIP_READ_TOKENS: ${GOSSIP_READ_TOKENS:-}
     GOSSIP_BOOTSTRAP_PEERS: ${GOSSIP_BOOTSTRAP_PEERS:-}
   depends_on:

@@ -1,18 +1,16 @@
 """Decides who may read, write and listen, from a request's token, origin and address.
 
-If the node has any tokens, writing requires one. Without tokens, only clients on this machine may
-write, and only if other machines can't reach the HTTP API. So a first try with curl just works, but
-a node that is exposed or behind a proxy isn't open to the world. Web pages from other origins may
-not write, even with a token, unless their origin is in `GOSSIP_CORS_ORIGINS`. Listening to messages
-follows the same rules as writing, because messages are meant for the cluster's own programs.
+Every client needs a token, unless it connects directly from a machine that the node trusts (see
+`NodeSettings.trusts_this_machine`). So a first try with curl just works, but a node is never open
+to the world. `GOSSIP_READ_ACCESS=open` lets anyone read. Listening to messages follows the same
+rules as writing, because messages are meant for the cluster's own programs.
 
-Anyone may read, unless `GOSSIP_READ_ACCESS=token` or `GOSSIP_HTTP_ACCESS=local`. The exception is
-web pages from other origins. A browser hides the response from such a page, but the page can still
-tell whether a script or frame has loaded, which is enough to discover the names of keys. So the
-guard rejects reads that are cross-origin according to `Sec-Fetch-Site`, except for links and
-permitted CORS requests. Browsers send that header only over TLS and to loopback addresses, so
-responses to reads also have the `permissions.ISOLATION` headers, which make the browser itself
-block the load.
+Web pages from other origins may neither read nor write, even with a token, unless their origin is
+in `GOSSIP_CORS_ORIGINS`. A browser hides the response from such a page, but the page can still tell
+whether a script or frame has loaded, which is enough to discover the names of keys. So the guard
+rejects reads that are cross-origin according to `Sec-Fetch-Site`, except for links and permitted
+CORS requests. Browsers send that header only over TLS and to loopback addresses, so responses to
+reads also have the `permissions.ISOLATION` headers, which make the browser itself block the load.
 """
 
 import base64
@@ -21,20 +19,20 @@ import hmac
 from collections.abc import Mapping
 from contextlib import suppress
 from enum import StrEnum, auto
-from typing import Final
+from typing import Final, get_args
 
 from django.conf import settings
 from django.http import HttpRequest
 from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 
 from gossip.api import policies
-from gossip.api.exceptions import OutOfScope
-from gossip.api.middleware import is_allowed_host
+from gossip.api.exceptions import NeedsTokens, OutOfScope
 from gossip.api.scopes import check_unscoped, rights_of
 from gossip.conf import NodeSettings
 from gossip.conf.tokens import UNLIMITED, Right, Rights, tokens_file
 from gossip.core.errors import ConfigurationError
 from gossip.utils.client_identity import Client
+from gossip.utils.process_detection import is_tested
 
 
 class AccessLevel(StrEnum):
@@ -43,6 +41,11 @@ class AccessLevel(StrEnum):
     PROBE = auto()
     """Open to everyone, even to other machines when `GOSSIP_HTTP_ACCESS=local`."""
     NOTHING = auto()
+    HEALTH = auto()
+    """Open to load balancers, which have no token, unless `GOSSIP_READ_ACCESS=token`.
+
+    A client that may not read receives the rights of a `STRANGER`.
+    """
     READ = auto()
     """Read access. If the node requires a token for reads, any valid token is accepted.
 
@@ -62,7 +65,7 @@ class AccessLevel(StrEnum):
 
 OPEN_LEVELS: Final = frozenset({AccessLevel.PROBE, AccessLevel.NOTHING})
 _UNSCOPED: Final = frozenset({AccessLevel.READ_ALL, AccessLevel.WRITE_ALL})
-READ_LEVELS: Final = frozenset({AccessLevel.READ, AccessLevel.READ_ALL})
+READ_LEVELS: Final = frozenset({AccessLevel.HEALTH, AccessLevel.READ, AccessLevel.READ_ALL})
 _REQUIRED_RIGHTS: Final[Mapping[AccessLevel, tuple[Right, ...]]] = {
     AccessLevel.WRITE: ("write",),
     # The `listen` right is enough here, because listeners may reply to queries.
@@ -70,13 +73,18 @@ _REQUIRED_RIGHTS: Final[Mapping[AccessLevel, tuple[Right, ...]]] = {
     AccessLevel.LISTEN: ("listen",),
     AccessLevel.TAGS: ("tags",),
 }
+STRANGER: Final = Rights(scope=dict.fromkeys(get_args(Right), ()))
+"""The rights of a client that may see only the node's health, without any details."""
 
 
 def authorize(request: HttpRequest, need: AccessLevel, node: NodeSettings) -> Rights:
     if need in OPEN_LEVELS:
         return UNLIMITED
     if need in READ_LEVELS:
-        rights = _reader_rights(request, node)
+        if is_loaded_by_other_page(request) and not _may_use_cors(request, node):
+            raise PermissionDenied("Pages of other origins may not read: see GOSSIP_CORS_ORIGINS")
+        is_probe = need is AccessLevel.HEALTH and node.read_access != "token"
+        rights = (rights_in_probe if is_probe else _reader_rights)(request, node)
     else:
         rights = (
             _listener_rights(request, node)
@@ -90,11 +98,18 @@ def authorize(request: HttpRequest, need: AccessLevel, node: NodeSettings) -> Ri
     return rights
 
 
+def rights_in_probe(request: HttpRequest, node: NodeSettings) -> Rights:
+    """Return the client's rights to read, or `STRANGER` if it may not read."""
+    with suppress(NotAuthenticated, PermissionDenied, ConfigurationError):
+        return _reader_rights(request, node)
+    return STRANGER
+
+
 def _reader_rights(request: HttpRequest, node: NodeSettings) -> Rights:
-    if is_loaded_by_other_page(request) and not _may_use_cors(request, node):
-        raise PermissionDenied("Pages of other origins may not read: see GOSSIP_CORS_ORIGINS")
-    if not node.reads_need_token:
+    if node.read_access == "open" and (not node.local_http or _is_direct(request)):
         return UNLIMITED
+    if not node.has_tokens:
+        return _tokenless_rights(request, node)
     token = _bearer(request) or _password(request)
     if _is_one_of(token, node.api_tokens | node.read_tokens):
         return UNLIMITED
@@ -128,8 +143,7 @@ def _writer_rights(request: HttpRequest, node: NodeSettings) -> Rights:
     if origin is not None and not _is_allowed_origin(origin, request, node):
         raise PermissionDenied(f"Pages of {origin} may not write: see GOSSIP_CORS_ORIGINS")
     if not node.has_tokens:
-        _check_tokenless_write(request, node)
-        return UNLIMITED
+        return _tokenless_rights(request, node)
     token = _bearer(request)
     if _is_one_of(token, node.api_tokens):
         return UNLIMITED
@@ -143,25 +157,22 @@ def _writer_rights(request: HttpRequest, node: NodeSettings) -> Rights:
     )
 
 
-def _check_tokenless_write(request: HttpRequest, node: NodeSettings) -> None:
-    if not (node.local_http or node.binds_itself or node.host_given or node.embedded):
-        raise PermissionDenied(
-            "This server does not tell where it listens: set HOST to the address that it binds,"
-            " or GOSSIP_API_TOKENS to write"
-        )
-    if not (node.local_http or node.bound_to_loopback):
-        why = "This site" if node.embedded else "This node (HOST, PUBLIC_URL, GOSSIP_PUBLIC_URL)"
-        raise PermissionDenied(
-            f"{why} may be reachable from other machines: set GOSSIP_API_TOKENS to write"
-        )
+def _tokenless_rights(request: HttpRequest, node: NodeSettings) -> Rights:
+    """Authorize a request to a node that has no tokens."""
+    if node.trusts_this_machine and _is_direct(request):
+        return UNLIMITED
+    # A site's test client has no proxy, whatever the settings suggest.
+    if node.embedded and is_tested() and Client.of_request(request).is_local:
+        return UNLIMITED
+    if node.exposure:
+        raise NeedsTokens(f"This node serves nobody without a token, because {node.exposure}")
+    raise NeedsTokens("Without a token, this node serves only direct requests to localhost")
+
+
+def _is_direct(request: HttpRequest) -> bool:
     client = Client.of_request(request)
-    if not client.is_on_loopback:
-        raise PermissionDenied("Only this machine may write: set GOSSIP_API_TOKENS for others")
-    if not is_allowed_host(request.headers.get("Host"), node):
-        # `HostCheck` normally rejects this earlier, but a project may use other middleware.
-        raise PermissionDenied("This host is not ours: name it in GOSSIP_ALLOWED_HOSTS")
-    if client.is_forwarded:
-        raise PermissionDenied("This came through a proxy: set GOSSIP_API_TOKENS to write")
+    # Django's test client calls the host `testserver`.
+    return client.is_direct() or (is_tested() and client.is_direct({"testserver"}))
 
 
 def valid_token(request: HttpRequest, node: NodeSettings) -> policies.Token | None:
@@ -238,7 +249,7 @@ def _may_use_cors(request: HttpRequest, node: NodeSettings) -> bool:
 def _is_allowed_origin(origin: str, request: HttpRequest, node: NodeSettings) -> bool:
     # Treat the request's `Host` as our own origin. This is safe even if `Host` is an attacker's
     # domain: a write must also have a bearer token, or pass the `Host` check in
-    # `_check_tokenless_write`.
+    # `Client.is_direct`.
     #
     # Always accept the `https` origin too, because a proxy that terminates TLS may not report the
     # original scheme.

@@ -86,6 +86,15 @@ class OutOfScope(PermissionDenied):
         self.key = key
 
 
+class NeedsTokens(PermissionDenied):
+    """The node has no tokens, and doesn't serve this client without one."""
+
+    hint = (
+        "Set GOSSIP_API_TOKENS on the node, and send one of those tokens. A node that isn't behind"
+        " a proxy can set GOSSIP_HTTP_ACCESS=local instead, to serve only its own machine."
+    )
+
+
 class CompressedBody(UnsupportedMediaType):
     """The body has a `Content-Encoding`, which the node doesn't support (RFC 9110, 15.5.16)."""
 

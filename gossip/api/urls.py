@@ -51,7 +51,9 @@ def unnamed_path(route: str, view: type[NodeView]) -> URLPattern:
 
     The pattern has no name, because a name could clash with one in the site that includes it.
     """
-    options = AccessLevel.PROBE if AccessLevel.PROBE in view.needs.values() else AccessLevel.READ
+    # Load balancers may probe with OPTIONS, which is HAProxy's default.
+    probes = {AccessLevel.PROBE, AccessLevel.HEALTH}
+    options = next(filter(probes.__contains__, view.needs.values()), AccessLevel.READ)
     checked = guarded(view.as_view(), {"OPTIONS": options, **view.needs})
     return re_path(_pattern(route), outside_transactions(checked))
 

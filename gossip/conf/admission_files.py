@@ -23,7 +23,7 @@ from gossip.conf.followed_files import UnusableFile, WatchedFile
 from gossip.core.errors import ConfigurationError
 from gossip.core.health import Problem
 from gossip.core.limits import Limits
-from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
+from gossip.core.members.admission_rules import ClusterKey, Rules
 from gossip.stores.identity import Identity
 
 T = TypeVar("T")
@@ -107,6 +107,7 @@ class AdmissionFiles:
         return Rules(
             cluster=self._settings.cluster,
             mode=self._settings.admission,
+            local_only=self._settings.local_peers_only,
             keys=self._keys.content.items if self._keys else (),
             members=self._members.content.items if self._members else None,
         )
@@ -119,11 +120,6 @@ def startup_warnings(settings: NodeSettings, identity: Identity, rules: Rules) -
         yield (
             f"GOSSIP_ADMISSION={settings.admission}: anyone who can reach this node can join the"
             f" cluster, and then read and write its data. {advice}"
-        )
-    elif settings.has_tokens and settings.admission is not Admission.REQUIRE:
-        yield (
-            f"GOSSIP_ADMISSION={settings.admission}: any program on this machine can join the"
-            f" cluster, and then read and write its data without a token. {advice}"
         )
     keys = settings.cluster_keys_file
     if keys is not None and _is_world_readable(keys):

@@ -57,6 +57,7 @@ def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
     node = NodeSettings(
         **values,
         host_given="host" in given,
+        local_peers_only=not FIELDS["admission"].is_set(texts),
         data_dir_given="data_dir" in given,
         max_ttl_given="max_ttl" in given,
         heartbeat_interval_given="heartbeat_interval" in given,
@@ -230,7 +231,7 @@ def _check_dependencies(node: NodeSettings) -> None:
             " docs/operating/cluster-keys.md."
         )
         raise variable_error("GOSSIP_ADMISSION", "require", why)
-    if node.reads_need_token and not node.has_tokens:
+    if node.read_access == "token" and not node.has_tokens:
         why = (
             "would reject every HTTP read, because the node has no tokens. Set GOSSIP_API_TOKENS,"
             " GOSSIP_READ_TOKENS or GOSSIP_TOKENS_FILE too."

@@ -33,7 +33,6 @@ def likely_mistakes(environ: Mapping[str, str], node: NodeSettings) -> Iterator[
     yield from _unknown_names(environ)
     yield from _wildcard_url_warnings(node)
     yield from _url_warnings(environ, node)
-    yield from _exposure_warnings(node)
     yield from _token_warnings(node)
     yield from _time_warnings(environ, node)
 
@@ -132,7 +131,7 @@ def _url_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[st
     if is_loopback(node.host):
         return
     urls = {"GOSSIP_PUBLIC_URL": node.gossip_public_url}
-    if not node.local_http:
+    if not node.local_http and (node.has_tokens or node.read_access == "open"):
         urls["PUBLIC_URL"] = node.public_url
     for name, url in urls.items():
         if url and names_loopback(url):
@@ -142,29 +141,6 @@ def _url_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[st
                 f"{name} {says} localhost, although HOST accepts connections from other machines."
                 f" Set {name} to an address that those machines can reach, such as {example}."
             )
-
-
-def _exposure_warnings(node: NodeSettings) -> Iterator[str]:
-    if node.local_http and not (node.has_tokens or names_loopback(node.public_url)):
-        yield (
-            "GOSSIP_HTTP_ACCESS=local is set without tokens, so anyone could read and write"
-            " through a proxy on this machine that serves PUBLIC_URL. Make sure that the proxy"
-            " adds the X-Forwarded-For header, which lets the node reject those requests."
-        )
-    if node.bound_to_loopback or node.local_http:
-        return
-    if not node.has_tokens:
-        yield (
-            "HTTP writes are rejected, because the node may be reachable from other machines and"
-            " has no tokens. Generate a token with `openssl rand -hex 24`, and set"
-            " GOSSIP_API_TOKENS to it."
-        )
-    if node.cluster_keys_file and not node.reads_need_token:
-        yield (
-            "Cluster keys protect only the connections between nodes, so other machines can still"
-            " read all data over HTTP. To prevent that, set GOSSIP_HTTP_ACCESS=local or"
-            " GOSSIP_READ_ACCESS=token."
-        )
 
 
 def _token_warnings(node: NodeSettings) -> Iterator[str]:
@@ -180,20 +156,10 @@ def _token_warnings(node: NodeSettings) -> Iterator[str]:
                 f"{name} contains a publicly known example token. Replace it with the output of"
                 " `openssl rand -hex 24`."
             )
-    if node.read_tokens and not node.reads_need_token:
-        yield (
-            "GOSSIP_READ_TOKENS doesn't restrict reads by itself, so clients can still read"
-            " without a token. To require a token for reads, set GOSSIP_READ_ACCESS=token."
-        )
     if node.read_tokens and not (node.api_tokens or node.tokens_file):
         yield (
             "HTTP writes are rejected, because the node has only read-only tokens"
             " (GOSSIP_READ_TOKENS). To allow writes, set GOSSIP_API_TOKENS too."
-        )
-    if node.tokens_file and not node.reads_need_token:
-        yield (
-            "GOSSIP_TOKENS_FILE doesn't restrict reads by itself, so clients can still read"
-            " without a token. To require a token for reads, set GOSSIP_READ_ACCESS=token."
         )
 
 

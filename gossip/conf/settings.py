@@ -276,8 +276,8 @@ class NodeSettings:
         parsers.optional(parsers.mapping({word: word for word in Admission}), Admission.OFF),
         "Whether other nodes must authenticate in order to join. With `require`, they must. With"
         " `accept`, nodes authenticate if they can, but unauthenticated nodes can join too. With"
-        " `off`, this node doesn't use authentication.",
-        unset="`require` if a cluster key file or members file is set, otherwise `off`",
+        " `off`, anyone who can reach this node can join.",
+        unset="`require` with a cluster key or members file, otherwise only local nodes can join",
         engine=True,
     )
     redis_url: str | None = variable(
@@ -360,22 +360,22 @@ class NodeSettings:
     local_http: bool = variable(
         "GOSSIP_HTTP_ACCESS",
         parsers.mapping({"open": False, "local": True}),
-        "Which machines can use the HTTP API: `open` or `local`. With `local`, other machines can"
-        " reach only the health endpoints and `/ws`, the endpoint that nodes connect to.",
+        "Which machines can use the HTTP API. With `open`, other machines can use it if they have"
+        " a token. With `local`, they can reach only the probes and `/ws`, and a node without"
+        " tokens serves the programs on its own machine, whatever `HOST` is.",
         default="open",
     )
     api_tokens: frozenset[str] = variable(
         "GOSSIP_API_TOKENS",
         parsers.set_of(parsers.token()),
-        "Comma-separated bearer tokens that allow reading and writing. A node that serves HTTP to"
-        " other machines rejects HTTP writes until you configure a token.",
+        "Comma-separated bearer tokens that allow reading and writing. Without tokens, a node"
+        " serves at most the programs on its own machine.",
         secret=True,
     )
     read_tokens: frozenset[str] = variable(
         "GOSSIP_READ_TOKENS",
         parsers.set_of(parsers.token()),
-        "Comma-separated bearer tokens that allow only reading. Use them with"
-        " `GOSSIP_READ_ACCESS=token`.",
+        "Comma-separated bearer tokens that allow only reading.",
         secret=True,
     )
     tokens_file: Path | None = variable(
@@ -384,11 +384,13 @@ class NodeSettings:
         "A TOML file of tokens that each have their own permissions. The node reloads the file"
         " when it changes.",
     )
-    reads_need_token: bool = variable(
+    read_access: str | None = variable(
         "GOSSIP_READ_ACCESS",
-        parsers.mapping({"open": False, "token": True}),
-        "Whether HTTP reads need a token. With `open`, they don't. With `token`, they do.",
-        default="open",
+        parsers.optional(parsers.mapping({"open": "open", "token": "token"})),
+        "Who can read over HTTP. With `open`, anyone who can reach this node can read all data."
+        " With `token`, `/gossip/health` needs a token too, and the node refuses to start without"
+        " tokens.",
+        unset="reading needs a token whenever writing does",
         # Hide the value in errors, because people mistakenly put an actual token here.
         secret=True,
     )
@@ -499,6 +501,11 @@ class NodeSettings:
 
     host_given: bool = False
     """Whether `HOST` was set, rather than left to its default."""
+    local_peers_only: bool = False
+    """Whether only nodes on this machine may join, and only if this node trusts that machine.
+
+    This applies unless a cluster key, a members file or `GOSSIP_ADMISSION` is set.
+    """
     data_dir_given: bool = False
     """Whether `GOSSIP_DATA_DIR` was set, rather than chosen by `gossip.conf.data_dir`."""
     lists_only_itself: bool = False
@@ -535,11 +542,13 @@ class NodeSettings:
 
     This happens in the user's own Django project, which may use those names for something else.
     """
-    binds_itself: bool = True
-    """Whether the node itself controls which address it listens on, through `HOST`.
+    knows_host: bool = True
+    """Whether `host` is the address that the node listens on.
 
-    False if a server such as Daphne opens the port, using that server's own options.
+    It may not be if a server such as uvicorn opens the port, unless the operator has set `HOST`.
     """
+    in_site_server: bool = False
+    """Whether this process may be a site's production server, which usually has a proxy."""
     warnings: tuple[str, ...] = ()
     """Warnings about settings that work, but probably not as intended.
 
@@ -627,30 +636,47 @@ class NodeSettings:
         """The path under which a proxy serves the node, such as `/node1`. Usually empty."""
         return urlsplit(self.public_url).path
 
-    @cached_property
-    def bound_to_loopback(self) -> bool:
-        """Whether only this machine can reach the node, as far as the settings tell.
+    @property
+    def trusts_this_machine(self) -> bool:
+        """Whether clients and peers that connect directly from this machine need no credentials."""
+        return not (self.has_tokens or self.exposure)
 
-        If a server such as Daphne opens the port, it may listen on an address other than `HOST`. In
-        that case, a standalone node trusts `HOST` only if it was set explicitly. A node in the
-        user's own Django project then doesn't trust it at all, because a proxy may expose the
-        project.
+    @cached_property
+    def exposure(self) -> str:
+        """Why callers from other machines may look local, or an empty string if they shouldn't.
+
+        A proxy connects from a loopback address, and so do the port forwarders of some container
+        runtimes. The text completes a sentence about the node after "because". It may be shown to
+        strangers, so it contains no addresses.
         """
-        if "HOST" in self.ignored:
-            return False
-        known = self.binds_itself or (self.host_given and not self.embedded)
-        urls = (self.public_url, self.gossip_public_url)
-        return known and is_loopback(self.host) and all(names_loopback(url) for url in urls if url)
+        if self.in_site_server:
+            return "it runs in a site's production server, which may be behind a proxy"
+        urls = {"PUBLIC_URL": self.public_url, "GOSSIP_PUBLIC_URL": self.gossip_public_url}
+        for name, url in urls.items():
+            if url and not self._is_direct(url):
+                return f"its {name} suggests that it is behind a proxy"
+        if self.local_http:
+            return ""
+        if not self.knows_host:
+            return "HOST doesn't say which address its server listens on"
+        return "" if is_loopback(self.host) else "HOST lets other machines connect to it"
+
+    def _is_direct(self, url: str) -> bool:
+        """Whether a public URL leads to this node's own port, rather than to a proxy."""
+        found = place(url)
+        is_plain = found.scheme in ("http", "ws")
+        is_own_port = found.port == self.port and is_plain == (self.tls_cert_file is None)
+        return names_loopback(url) or (is_own_port and not is_loopback(self.host))
 
     @property
     def has_tokens(self) -> bool:
-        """Whether any token or a tokens file is configured. If so, HTTP writes need a token."""
+        """Whether any token or a tokens file is configured. If so, HTTP clients need a token."""
         return bool(self.api_tokens or self.read_tokens or self.tokens_file)
 
     @property
     def admits_strangers(self) -> bool:
-        """Whether other machines can reach the node and join the cluster without authenticating."""
-        return self.admission is not Admission.REQUIRE and not self.bound_to_loopback
+        """Whether `GOSSIP_ADMISSION` lets other machines join without authenticating."""
+        return self.admission is not Admission.REQUIRE and not self.local_peers_only
 
     def core(
         self,

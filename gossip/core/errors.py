@@ -2,6 +2,7 @@
 
     GossipError
     ├── ConfigurationError   a setting is invalid, so nothing was started
+    │   └── StartRefused     the same, and a site's server must not start either
     ├── FrameFault           a peer sent an invalid frame, which was dropped
     │   └── EnvelopeFault    the same, but a legacy peer may only have relayed the frame
     ├── EntryFault           a peer or client sent an invalid entry, which was dropped
@@ -23,7 +24,14 @@ class GossipError(Exception):
 class ConfigurationError(GossipError):
     """A setting is missing or invalid, or a file or directory that the node needs is unusable.
 
-    The message is a single line that describes the problem.
+    The message describes the problem, normally in a single line.
+    """
+
+
+class StartRefused(ConfigurationError):
+    """The node could run with these settings, but would be cut off from its peers or clients.
+
+    A site's server keeps running if its node fails, but this error fails the server's startup.
     """
 
 

@@ -66,9 +66,9 @@ def configuration() -> list[Fact]:
         Fact("Fanout", f"{node.fanout} per round", "GOSSIP_FANOUT"),
         Fact("A write succeeds", f"once {copies} saved it", "GOSSIP_COPIES"),
         Fact("First start", _first_start(), "GOSSIP_FOUND_AFTER"),
-        Fact("Who can join", texts.ADMISSION[node.admission], "GOSSIP_ADMISSION"),
-        _readers(),
-        Fact("Who can write", _writers(), "GOSSIP_API_TOKENS"),
+        Fact("Who can join", _joiners(), "GOSSIP_ADMISSION"),
+        Fact("Who can read", _clients(anyone=node.read_access == "open"), "GOSSIP_READ_ACCESS"),
+        Fact("Who can write", _clients(anyone=False), "GOSSIP_API_TOKENS"),
     ]
 
 
@@ -82,25 +82,21 @@ def _first_start() -> str:
     return f"joins, or bootstraps after {timeout}"
 
 
-def _readers() -> Fact:
+def _joiners() -> str:
     node = settings.GOSSIP
-    if node.reads_need_token:
-        return Fact("Who can read", _token_holders(), "GOSSIP_READ_ACCESS")
-    if node.local_http:
-        return Fact("Who can read", "anyone on this machine", "GOSSIP_HTTP_ACCESS")
-    return Fact("Who can read", "anyone who can connect", "GOSSIP_READ_ACCESS")
+    if not node.local_peers_only:
+        return texts.ADMISSION[node.admission]
+    return "nodes on this machine" if node.trusts_this_machine else "nobody, without a cluster key"
 
 
-def _writers() -> str:
+def _clients(*, anyone: bool) -> str:
     node = settings.GOSSIP
-    if node.api_tokens or node.tokens_file:
-        return _token_holders()
-    local = not node.has_tokens and (node.local_http or node.bound_to_loopback)
+    if node.has_tokens and not anyone:
+        return f"anyone {'on this machine ' if node.local_http else ''}with a token"
+    if anyone and not node.local_http:
+        return "anyone who can connect"
+    local = anyone or node.trusts_this_machine
     return "anyone on this machine" if local else "nobody, until you set GOSSIP_API_TOKENS"
-
-
-def _token_holders() -> str:
-    return f"anyone {'on this machine ' if settings.GOSSIP.local_http else ''}with a token"
 
 
 def counters(now: Overview, watching: int) -> dict[str, list[CounterRow]]:

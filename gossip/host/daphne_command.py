@@ -61,7 +61,7 @@ def install() -> None:
 
     # Check `PORT` and `HOST` against Daphne's command line again, because `settings.py` may have
     # overwritten them with `load_dotenv(override=True)`. Without this check, Daphne could listen on
-    # 0.0.0.0 while the node reads `HOST=127.0.0.1` and assumes that other machines can't reach it.
+    # 0.0.0.0 while the node reads `HOST=127.0.0.1` and trusts the callers that look local.
     if launch().address:
         prepare()
     CommandLineInterface.server_class = GuardedServer

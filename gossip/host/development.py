@@ -108,8 +108,7 @@ class _NodeThread(Thread):
             self.ending.wait(2 * POLL_INTERVAL)
 
     async def _run(self) -> None:
-        # This node opens no port, so treat it as local-only whatever address is configured.
-        node = replace(settings.GOSSIP, gossip_public_url=None, host="localhost", binds_itself=True)
+        node = replace(settings.GOSSIP, gossip_public_url=None)
         runner = Runner(node, Role.DEVELOPMENT)
         running = asyncio.create_task(runner.run())
         while not (running.done() or runner.started.is_set() or self.ending.is_set()):

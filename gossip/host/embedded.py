@@ -8,13 +8,13 @@ site's shutdown code, so that both can use the node.
 import asyncio
 import signal
 from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from typing import Final
 
 from django.apps import apps
 from django.conf import settings
 
-from gossip.core.errors import GossipError
+from gossip.core.errors import GossipError, StartRefused
 from gossip.host import daphne_command, process
 from gossip.host.application import log_warnings
 from gossip.host.launch import Role, launch
@@ -26,6 +26,7 @@ from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from gossip.utils.log import get_logger
 from gossip.utils.open_streams import IN_REQUEST, STREAMS
 from gossip.utils.process_detection import is_tested
+from gossip.utils.stderr import unblocked
 
 START_TIMEOUT: Final = 20.0
 """Seconds that a site waits for its node to start, in case the node's database hangs.
@@ -85,10 +86,15 @@ class EmbeddedApplication:
             IN_REQUEST.set(scope["type"] == "http")
             await self._site(scope, receive, send)
 
-    async def run_until(self, ending: asyncio.Event) -> None:
-        """Run the node under Daphne, which has no lifespan."""
-        async with self._node(ending):
-            await ending.wait()
+    async def run_until(self, ending: asyncio.Event) -> int:
+        """Run the node under Daphne, which has no lifespan, and return the exit code."""
+        try:
+            async with self._node(ending):
+                await ending.wait()
+        except StartRefused as error:
+            unblocked().write(f"gossipnode: {error}\n")
+            return 1
+        return 0
 
     async def _lifespan(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Start the node before the site's startup, and stop it after the site's shutdown.
@@ -115,7 +121,11 @@ class EmbeddedApplication:
             await send(message)
 
         async with AsyncExitStack() as held:
-            await held.enter_async_context(self._node())
+            try:
+                await held.enter_async_context(self._node())
+            except StartRefused as error:
+                await send({"type": "lifespan.startup.failed", "message": f"gossipnode: {error}"})
+                return
             try:
                 await self._site(scope, receiving, sending)
             except Exception:
@@ -136,7 +146,10 @@ class EmbeddedApplication:
 
     @asynccontextmanager
     async def _node(self, ending: asyncio.Event | None = None) -> AsyncIterator[None]:
-        """Run the node during the block. Setting `ending` stops the wait for a slow startup."""
+        """Run the node during the block. Setting `ending` stops the wait for a slow startup.
+
+        Raises `StartRefused` if the server must not start. Requests then keep waiting.
+        """
         runner = Runner(settings.GOSSIP, Role.IN_SITE)
         self._starting = starting = asyncio.Event()
         running = asyncio.create_task(runner.run())
@@ -147,7 +160,11 @@ class EmbeddedApplication:
             # streams ourselves. Daphne cancels its requests.
             detecting.append(asyncio.create_task(_end_streams_at_stop(self._listener)))
         try:
-            await asyncio.wait(waits, timeout=START_TIMEOUT, return_when=asyncio.FIRST_COMPLETED)
+            ends = (running, *waits)
+            await asyncio.wait(ends, timeout=START_TIMEOUT, return_when=asyncio.FIRST_COMPLETED)
+            if running.done():
+                running.result()
+            running.add_done_callback(_log_failure)
             self._starting = None
             starting.set()
             if settings.GOSSIP.drain_time:
@@ -163,10 +180,13 @@ class EmbeddedApplication:
             else:
                 runner.stop()
             await cancel(*detecting, *waits)
-            try:
+            with suppress(GossipError):
                 await running
-            except GossipError as error:
-                _log.error("node_failed", detail=str(error))
+
+
+def _log_failure(running: asyncio.Task[None]) -> None:
+    if not running.cancelled() and isinstance(error := running.exception(), GossipError):
+        _log.error("node_failed", detail=str(error))
 
 
 async def _end_streams_at_stop(listener: process.Listener) -> None:

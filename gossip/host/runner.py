@@ -27,9 +27,9 @@ development, shells, commands and WSGI processes don't use a `Runner`, and are a
 
 Startup has these steps:
 
-1. Take part in the election. If this process loses, it waits as a standby (`--no-web`) or serves
-   requests as a client of the worker. Either way, it keeps trying to win, and keeps a replica of
-   the node's tags.
+1. Check that the node wouldn't be cut off (`gossip.host.cut_off`), and take part in the election.
+   If this process loses, it waits as a standby (`--no-web`) or serves requests as a client of the
+   worker. Either way, it keeps trying to win, and keeps a replica of the node's tags.
 2. Take over the database and load the data. Partly loaded data is never served.
 3. Serve the node's other processes (`gossip.rpc`).
 4. Open the port, under `rungossip` or a standalone `runserver`. Daphne listens from the start, so
@@ -62,8 +62,8 @@ from gossip import background
 from gossip.conf import NodeSettings, data_dir
 from gossip.conf.dotenv import unread_dotenv
 from gossip.conf.tokens import tokens_file
-from gossip.core.errors import ConfigurationError, GossipError, Unavailable
-from gossip.host import connect, duties, presence, process, status_messages
+from gossip.core.errors import ConfigurationError, GossipError, StartRefused, Unavailable
+from gossip.host import connect, cut_off, duties, presence, process, status_messages
 from gossip.host.builder import EngineBuilder
 from gossip.host.departure import Departure
 from gossip.host.duties import Duty
@@ -188,8 +188,9 @@ class Runner:
 
         Raises `GossipError` if the node can't start, fails, or doesn't stop in time, except in two
         cases. In a site's own server (`Role.IN_SITE`), a failure to start or run is logged and the
-        node is restarted. If a different node takes the database over, this node stays down, and
-        the call keeps waiting until it is stopped.
+        node is restarted, unless it is a `StartRefused` during the server's startup. If a different
+        node takes the database over, this node stays down, and the call keeps waiting until it is
+        stopped.
         """
         if self._role is not Role.DEVELOPMENT:
             # Stop `gossip.services` from searching for a node, because this runner will register
@@ -287,6 +288,8 @@ class Runner:
             except _Stopped:
                 raise
             except GossipError as error:
+                if isinstance(error, StartRefused) and not self.started.is_set():
+                    raise
                 _log.error("node_failed", detail=str(error))
             except Exception:  # noqa: BLE001  # our bugs must not stop the site
                 _log.exception("node_failed")
@@ -298,6 +301,7 @@ class Runner:
         settings = self._settings
         if refusal := data_dir.refusal(settings):
             raise ConfigurationError(refusal)
+        await self._wait(cut_off.check(settings, self._role))
         warn_of_two_nodes(settings, self._role)
         data_dir.warn_of_surprises(settings)
         if self._role is not Role.SERVER:
@@ -443,6 +447,9 @@ class Runner:
         If this process has been a client, it serves reads from the database until then.
         """
         await self._wait(in_thread(lambda: prepare_tables(self._settings)))
+        # Check the stored members again. They may have changed while this process was a standby,
+        # and the tables of an old release can't be read before they are migrated.
+        await self._wait(cut_off.check_members(self._settings, self._role))
         engine, database = await self._wait(in_thread(lambda: builder.build(election.last_epoch)))
         async with AsyncExitStack() as held:
             held.push_async_callback(engine.finish)

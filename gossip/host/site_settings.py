@@ -62,10 +62,6 @@ def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
         node = load_given(given, environ, Path(getattr(settings, "BASE_DIR", "")).absolute())
     except ConfigurationError as error:
         raise ImproperlyConfigured(f"GOSSIP: {error}") from None
-    # Under `runserver` and `rungossip`, a loopback `HOST` is taken to mean that other machines
-    # can't reach the node. Don't assume that under other servers, because a proxy may forward
-    # remote requests to them.
-    ours = launch().command in {"runserver", "rungossip"}
     misplaced = tuple(
         f"{variable.name} is ignored as a top-level setting. Move it into the GOSSIP dictionary."
         for variable in VARIABLES
@@ -77,7 +73,8 @@ def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
         embedded=True,
         database_alias=ALIAS,
         ignored=ignored,
-        binds_itself=ours,
+        knows_host="HOST" not in ignored,
+        in_site_server=launch().command not in {"runserver", "rungossip"},
         warnings=warnings,
     )
 

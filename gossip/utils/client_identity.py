@@ -2,9 +2,10 @@
 
 Every check that depends on the client's address uses this module, which answers two questions:
 
-- Is the client a program on this machine? `Client.is_local` decides this for writes without a
-  token, for `GOSSIP_HTTP_ACCESS=local`, and for peers that announce a loopback address. A header
-  can make the answer False, but never True.
+- Is the client a program on this machine? `Client.is_direct` decides this for a caller without
+  credentials. The less strict `Client.is_local` decides it where credentials are checked too: for
+  `GOSSIP_HTTP_ACCESS=local`, and for peers that announce a loopback address. A header can make
+  either answer False, but never True.
 - Whose attempt is this? `Client.address` and `Client.connected_from` decide this for the limit on
   failed logins. They may come from a header, so never use them to grant access.
 
@@ -13,11 +14,11 @@ proxy headers, a server may report the first item of `X-Forwarded-For`, which th
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from gossip.utils.asgi import Scope
-from gossip.utils.loopback import is_loopback_address
+from gossip.utils.loopback import is_loopback, is_loopback_address
 
 if TYPE_CHECKING:
     from django.http import HttpRequest
@@ -65,12 +66,27 @@ class Client:
     def of_request(cls, request: "HttpRequest") -> Self:
         """Return the client of a Django request, under either ASGI or WSGI."""
         reported = request.META.get("REMOTE_ADDR", "")
-        return cls(reported, request.headers, getattr(request, "scope", {}))
+        if (scope := getattr(request, "scope", None)) is None:
+            scope = {"http_version": request.META.get("SERVER_PROTOCOL", "").removeprefix("HTTP/")}
+        return cls(reported, request.headers, scope)
 
     @property
     def is_local(self) -> bool:
         """Whether the client is a program on this machine, and isn't a proxy for other clients."""
         return self.is_on_loopback and not self.is_forwarded
+
+    def is_direct(self, aliases: Container[str] = ()) -> bool:
+        """Whether the client is local, and nothing else in its request suggests a proxy.
+
+        Some proxies add no header. Most of those pass on the `Host` that their visitor asked for,
+        and nginx has long forwarded with HTTP/1.0 by default. `aliases` are further names of this
+        machine.
+        """
+        asked = self._headers.get("host", "localhost").lower()
+        found = _WITH_PORT.fullmatch(asked)
+        name = ((found[1] or found[2]) if found else asked).removesuffix(".")
+        is_ours = is_loopback(name) or name.endswith(".localhost") or name in aliases
+        return self.is_local and is_ours and self._scope.get("http_version") != "1.0"
 
     @property
     def is_on_loopback(self) -> bool:
@@ -136,7 +152,7 @@ class Client:
     def _is_in_header(self, host: str) -> bool:
         """Return True if an ASGI server could have taken `host` from the forwarding header."""
         header = self._headers.get(self._header, "")
-        return bool(host and self._scope) and _delimited(host) in _delimited(header)
+        return bool(host and "type" in self._scope) and _delimited(host) in _delimited(header)
 
     def _last_forwarded(self) -> str:
         last = self._headers.get(self._header, "").rpartition(",")[2].strip()

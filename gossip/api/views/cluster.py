@@ -18,7 +18,7 @@ from rest_framework.serializers import Serializer
 
 from gossip import services
 from gossip.api import parsers, serializers
-from gossip.api.access_rules import AccessLevel
+from gossip.api.access_rules import STRANGER, AccessLevel
 from gossip.api.responses import success
 from gossip.api.scopes import require_right, rights_of
 from gossip.api.views.base import NodeView
@@ -130,14 +130,22 @@ class StatsView(NodeView):
 class HealthView(NodeView):
     """Serves this node's health report at `/gossip/health`."""
 
-    needs: ClassVar = {"GET": AccessLevel.READ}
+    needs: ClassVar = {"GET": AccessLevel.HEALTH}
     serializer = serializers.HealthSerializer()
 
     async def get(self, request: Request) -> Response:
         """Get the health of this node."""
-        health = self.serializer.to_representation(await services.ahealth())
-        if rights_of(request).scope is not None:
-            health["reasons"] = list(map(_without_keys, health["reasons"]))
+        rights = rights_of(request)
+        try:
+            health = self.serializer.to_representation(await services.ahealth())
+        except (services.NoEngine, services.Unavailable) as error:
+            if rights is STRANGER:
+                # The original message may contain paths, and the address of Redis.
+                raise services.Unavailable(Problem.WORKER.reason()) from error
+            raise
+        if rights.scope is not None:
+            shorten = kind_of if rights is STRANGER else _without_keys
+            health["reasons"] = list(map(shorten, health["reasons"]))
         return Response({"success": True, "health": health})
 
 

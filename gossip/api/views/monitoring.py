@@ -9,11 +9,12 @@ from rest_framework.response import Response
 
 from gossip import services
 from gossip.api import metrics
-from gossip.api.access_rules import AccessLevel
+from gossip.api.access_rules import AccessLevel, rights_in_probe
 from gossip.api.exceptions import RETRY_AFTER
 from gossip.api.responses import failure
 from gossip.api.views.base import NodeView
 from gossip.core.health import kind_of
+from gossip.utils.client_identity import Client
 
 
 class AliveView(NodeView):
@@ -38,13 +39,13 @@ class ReadyView(NodeView):
     sends_age = False
     sends_stale = False
 
-    async def get(self, _request: Request) -> HttpResponse:
+    async def get(self, request: Request) -> HttpResponse:
         """Check whether the node can serve requests."""
         state = services.ready()
         if state.ready:
             return Response({"success": True, "ready": True})
         reasons = state.reasons
-        if settings.GOSSIP.local_http or settings.GOSSIP.reads_need_token:
+        if not _sees_details(request):
             # Return only the kind of each reason. Anyone can request this path, and the full
             # reasons can contain the names of keys, files and peers.
             reasons = tuple(map(kind_of, reasons))
@@ -58,6 +59,14 @@ class ReadyView(NodeView):
         # unconditional 204 as ready.
         checked = await self.get(request)
         return await super().options(request) if checked.status_code == 200 else checked
+
+
+def _sees_details(request: Request) -> bool:
+    """Return True if the client may read all keys, and therefore the details of each reason."""
+    node = settings.GOSSIP
+    if node.local_http and not Client.of_request(request).is_local:
+        return False
+    return rights_in_probe(request, node).scope is None
 
 
 class MetricsView(NodeView):

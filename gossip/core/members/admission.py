@@ -122,7 +122,12 @@ class AdmissionControl:
 
     def awaits_proof(self, link: Link) -> bool:
         """Return True if the peer must authenticate before it may send other messages."""
-        return link.proven is None and self._rules.mode is Admission.REQUIRE
+        must = self._rules.mode is Admission.REQUIRE or self._is_stranger(link)
+        return must and link.proven is None
+
+    def _is_stranger(self, link: Link) -> bool:
+        """Return True if this peer would need a cluster key, but this node has none."""
+        return self._rules.local_only and not link.loopback
 
     def accepts_before_proof(self, message: Envelope) -> bool:
         """Whether we accept this message from a peer that is still required to authenticate."""
@@ -133,6 +138,10 @@ class AdmissionControl:
 
     def greeting(self, link: Link) -> Greeting:
         """Return the authentication fields for our `join` on this connection."""
+        if self._rules.local_only and link.dialed is not None:
+            # Without a cluster key, nothing else stops us from joining an unrelated node that has
+            # taken over a member's port.
+            return Greeting(self._rules.cluster, to=self._dials.expected_at(link.dialed))
         if self._rules.mode is Admission.OFF or link.dialed is None:
             return Greeting(self._rules.cluster)
         if link.id not in self._handshakes:
@@ -166,6 +175,8 @@ class AdmissionControl:
             self._context.refuse("admission")
             return False
         reason = self._check_cluster(join.greeting.cluster)
+        if join.greeting.to not in ("", self._context.config.node_id):
+            reason = rejections.WANTS_ANOTHER
         if reason is None:
             can_prove = link.dialed is None and handshake is None and join.greeting.nonce
             if can_prove and self._rules.mode is not Admission.OFF:
@@ -396,6 +407,8 @@ class AdmissionControl:
 
         `reason` is one of the texts in `rejections`.
         """
+        if self._is_stranger(link):
+            reason = rejections.NO_KEY_HERE
         self._log_refusal(link, who, f"Rejected {self._describe(link, who)} because {reason}")
         self._context.close(link, CloseCode.NOT_ADMITTED, "not admitted")
 
@@ -452,7 +465,7 @@ class AdmissionControl:
 
         After a key rotation, this also asks peers to authenticate again with the new key.
         """
-        if self._rules.mode is Admission.OFF:
+        if self._rules.mode is Admission.OFF and not self._rules.local_only:
             return
         cutoff = self._context.now.monotonic - PROOF_TIMEOUT
         for link in self._context.links:

@@ -66,6 +66,8 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
     cluster: str = ""
     """The cluster's name. If it is empty, nodes with any cluster name are accepted."""
     mode: Admission = Admission.OFF
+    local_only: bool = False
+    """Whether only peers on a loopback connection may join. This is used with the mode `off`."""
     keys: tuple[ClusterKey, ...] = ()
     """The cluster keys that we accept. The dialer authenticates with the first of its keys that the
     acceptor has too, and the acceptor responds with the same key."""

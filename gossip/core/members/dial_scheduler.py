@@ -270,6 +270,15 @@ class DialScheduler:
         else:
             self._add(target, AddressSource.HINT, node_id, loopback=loopback)
 
+    def expected_at(self, url: str) -> str:
+        """Return the ID of the member that we last knew at this URL, or "" for a bootstrap URL."""
+        target = self._targets.get(url)
+        if target is not None and target.kind is AddressSource.BOOTSTRAP:
+            return ""
+        if records := [member.record for member in self._table.at(url)]:
+            return max(records, key=lambda record: record.incarnation).node_id
+        return (target and target.node_id) or ""
+
     def is_hint(self, url: str) -> bool:
         """Return True if this URL is scheduled as an address that a peer told us about."""
         return url in self._targets and self._targets[url].kind is AddressSource.HINT

@@ -13,6 +13,15 @@ _TAMPERING: Final = (
 NO_KEY: Final = (
     "it has no cluster key. Set GOSSIP_CLUSTER_KEYS_FILE there to a copy of this node's key file."
 )
+NO_KEY_HERE: Final = (
+    "this node has no cluster key. Without one, it admits only nodes on its own machine, and none"
+    " if it has tokens or may be behind a proxy. If that peer is one of your nodes, set"
+    " GOSSIP_CLUSTER_KEYS_FILE on both. See docs/operating/cluster-keys.md."
+)
+WANTS_ANOTHER: Final = (
+    "it is looking for another node, which used to have this node's address. If both nodes belong"
+    " to one cluster, add that peer to GOSSIP_BOOTSTRAP_PEERS here."
+)
 OTHER_KEY: Final = (
     "it has no cluster key that this node accepts. Copy the same key file"
     " (GOSSIP_CLUSTER_KEYS_FILE) to both nodes."

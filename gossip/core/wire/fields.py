@@ -55,6 +55,7 @@ class WireJoin(WireRecord, omit_defaults=True, rename="camel"):
     cluster: Any = ""
     node_key: Any = ""
     nonce: Any = ""
+    to: Any = ""
     root: Root | None = None
     mroot: Root | None = None
     type: Any = None

@@ -75,6 +75,8 @@ class Greeting(msgspec.Struct, frozen=True):
 
     The prefix `again-` announces that the node will send a second `join` after authentication.
     """
+    to: str = ""
+    """The ID of the member that the sender expects here, if it must not join any other node."""
 
 
 class Join(Body, frozen=True):

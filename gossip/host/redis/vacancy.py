@@ -17,6 +17,7 @@ from redis.asyncio import Redis
 from gossip.conf import NodeSettings
 from gossip.conf.redis_url import parse_redis_url
 from gossip.core.errors import ConfigurationError
+from gossip.core.wire.addresses import names_loopback
 from gossip.host import connect, presence
 from gossip.host.election import POLL_INTERVAL, Election
 from gossip.host.redis import lease
@@ -162,7 +163,10 @@ class Vacancy:
     def _is_local(self) -> bool:
         hosts = parse_redis_url(self._settings.redis_url or "").hosts
         on_loopback = all(is_loopback(host) for host, _ in hosts)
-        return self._own_redis or (on_loopback and self._settings.bound_to_loopback)
+        node = self._settings
+        urls = filter(None, (node.public_url, node.gossip_public_url))
+        private = is_loopback(node.host) and all(map(names_loopback, urls))
+        return self._own_redis or (on_loopback and private)
 
 
 def _continues(store: bytes | None, name: str, ours: Contents) -> bool:

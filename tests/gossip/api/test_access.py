@@ -234,7 +234,7 @@ READS = (
 @pytest.fixture
 def closed(configure: Configure, fake: FakeNode) -> httpx.AsyncClient:
     fake.hold(Entry("k", 5, b"1"))
-    return configure(api_tokens=TOKENS, reads_need_token=True)
+    return configure(api_tokens=TOKENS, read_access="token")
 
 
 @pytest.mark.parametrize("path", READS)
@@ -302,7 +302,7 @@ async def test_plain_http_request_to_websocket_path_gets_426_even_without_token(
 async def test_a_read_token_reads_and_cannot_write(
     configure: Configure, fake: FakeNode, writers: frozenset[str]
 ) -> None:
-    client = configure(api_tokens=writers, read_tokens=frozenset({"reader"}), reads_need_token=True)
+    client = configure(api_tokens=writers, read_tokens=frozenset({"reader"}), read_access="token")
     for header in (password("reader"), "Bearer reader"):
         client.headers["Authorization"] = header
         assert (await client.get("/metrics")).status_code == 200
@@ -313,7 +313,7 @@ async def test_a_read_token_reads_and_cannot_write(
 
 
 async def test_the_refusal_of_a_head_request_has_no_body(configure: Configure) -> None:
-    configure(api_tokens=TOKENS, reads_need_token=True)
+    configure(api_tokens=TOKENS, read_access="token")
     # Call the handler directly, because HTTPX would drop the body of a HEAD response itself.
     refused = await ask(ApiHandler(), scope("HEAD", b"/gossip/data"))
     assert (refused.status, refused.body) == (401, b"")

@@ -24,7 +24,7 @@ async def test_higher_size_limit_of_batches_applies_only_to_post(client):
 async def test_preflight_request_of_allowed_origin_needs_no_token(configure):
     origin = "https://shop.example"
     client = configure(
-        cors_origins=frozenset({origin}), api_tokens=frozenset({"api"}), reads_need_token=True
+        cors_origins=frozenset({origin}), api_tokens=frozenset({"api"}), read_access="token"
     )
     headers = {"Origin": origin, "Access-Control-Request-Method": "PUT"}
     assert (await client.options("/gossip/data/k", headers=headers)).status_code == 204

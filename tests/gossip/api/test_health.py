@@ -101,7 +101,7 @@ async def test_connectivity_is_false_while_worker_does_not_respond(
 async def test_liveness_probe_succeeds_without_running_node(
     configure: Configure, path: str
 ) -> None:
-    answer = await configure(reads_need_token=True).get(path, headers={"Host": "any.example"})
+    answer = await configure(read_access="token").get(path, headers={"Host": "any.example"})
     assert (answer.status_code, answer.text) == (200, '{"success":true,"alive":true,"status":"ok"}')
 
 

@@ -115,7 +115,7 @@ async def test_writes_need_a_token_once_read_tokens_or_a_tokens_file_are_configu
     configure: Configure, fake: FakeNode, tokens: dict[str, Any], setting: str, *, closed: bool
 ) -> None:
     tokens["tokens_file"].write_text("")
-    configure(**{setting: tokens[setting]}, reads_need_token=closed)
+    configure(**{setting: tokens[setting]}, read_access="token" if closed else "open")
     for method, where, body, allowed in REQUESTS:
         if "reader" not in allowed:
             assert await status(ApiHandler(), method, where, body, "") == 401, (method, where)

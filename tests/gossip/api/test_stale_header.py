@@ -53,7 +53,7 @@ async def test_unauthorized_response_has_no_stale_header(
     configure: Configure, fake: FakeNode
 ) -> None:
     fake.stale = "minority"
-    client = configure(reads_need_token=True, read_tokens=frozenset({"t" * 32}))
+    client = configure(read_access="token", read_tokens=frozenset({"t" * 32}))
     assert await marks(client, "/gossip/data/k") == {None}
 
 

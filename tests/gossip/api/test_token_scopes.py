@@ -41,7 +41,7 @@ def file(tmp_path: Path) -> Path:
 @pytest.fixture
 def shop(configure: Configure, fake: FakeNode, file: Path) -> httpx.AsyncClient:
     fake.hold(*(Entry(key, 5, b"1") for key in KEYS))
-    client = configure(tokens_file=file, reads_need_token=True)
+    client = configure(tokens_file=file, read_access="token")
     client.headers["Authorization"] = "Bearer shop"
     return client
 

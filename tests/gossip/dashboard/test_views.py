@@ -503,7 +503,7 @@ async def test_advice_for_missing_worker_allows_for_worker_that_is_loading(
 async def test_every_view_requires_token_if_reads_are_restricted(
     configure: Callable[..., httpx.AsyncClient], fake: FakeNode, view: str
 ) -> None:
-    client = configure(reads_need_token=True, api_tokens=frozenset({"a-secret"}))
+    client = configure(read_access="token", api_tokens=frozenset({"a-secret"}))
     assert (await client.get(f"/?view={view}")).status_code == 401
     assert (await client.get(f"/?view={view}", auth=("", "a-secret"))).status_code == 200
 

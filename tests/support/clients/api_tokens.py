@@ -36,7 +36,7 @@ def tokens(tmp_path: Path) -> dict[str, Any]:
         "tokens_file": file,
         "api_tokens": frozenset({"api"}),
         "read_tokens": frozenset({"reader"}),
-        "reads_need_token": True,
+        "read_access": "token",
     }
 
 

@@ -2,8 +2,7 @@
 
 The signer also publishes its public key in a tag called `signer`. See docs/clients/messages.md.
 
-Run `python signer.py` on five machines that each have a node. Give the nodes a cluster key, because
-an outsider could otherwise reply under the ID of one of your nodes.
+Run `python signer.py` on five machines that each have a node.
 """
 
 import threading

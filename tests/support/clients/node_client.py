@@ -49,11 +49,15 @@ class Client:
 
     def __init__(self, port: int, *, timeout: float = DEADLINE) -> None:
         self.port = port
+        self.token = ""
+        """If set, every request has this bearer token, unless it has its own `Authorization`."""
         self._timeout = timeout
 
     def request(self, method: str, path: str, body: bytes | None = None, **headers: str) -> Answer:
         """Send one request. Raises `OSError` if nobody answers."""
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=self._timeout)
+        if self.token:
+            headers = {"Authorization": f"Bearer {self.token}"} | headers
         if body is not None:
             headers = {"Content-Type": "application/json"} | headers
         try:

@@ -268,7 +268,8 @@ REASONS = (
         "Some members are unreachable",
         "This node can't connect to the listed members, although other nodes are connected to"
         " them.",
-        "Check for a firewall between this machine and those members.",
+        "Check HOST on those members. If it is a loopback address, as it is by default, they accept"
+        " connections only from their own machine. Otherwise, check for a firewall.",
     ),
     Explanation(
         "worker",

@@ -38,21 +38,35 @@ def explain(error: BaseException, *, quote: bool = True) -> tuple[str, str]:
 
     The cause of an unknown error is the start of its text or, if `quote` is false, its type.
     """
-    text = f"{type(error).__name__}: {error}"
+    text = f"{type(error).__name__}: {_text_of(error)}"
     found = (words for pattern, words in _CAUSES.items() if re.search(pattern, text))
-    unknown = str(error)[:100].rstrip(".") if quote else type(error).__name__
+    unknown = _text_of(error)[:100].rstrip(".") if quote else type(error).__name__
     return next(found, (unknown, "Check the Redis server's log."))
 
 
 def library_text(error: BaseException, passwords: tuple[str, ...]) -> str:
-    """Return the library's own text of an error, shortened and without these passwords.
-
-    Some versions of redis-py list all the options of a connection in `MasterNotFoundError`.
-    """
-    text = f"{type(error).__name__}: {error}".removesuffix(": ")
+    """Return the library's own text of an error, shortened and without these passwords."""
+    text = f"{type(error).__name__}: {_text_of(error)}".removesuffix(": ")
     # Replace the longest first, because one password may contain another.
     forms = {form for each in passwords for form in (each, repr(each)[1:-1])}
     for form in sorted(forms, key=len, reverse=True):
         text = text.replace(form, HIDDEN)
     # A site's own channel layer may have a password that the node doesn't know.
     return re.sub(r"password=[^,)]+", f"password={HIDDEN}", text)[:MAX_ERROR_LENGTH]
+
+
+def _text_of(error: BaseException) -> str:
+    """Return the text of an error without the parts that may contain a password.
+
+    Redis repeats the first 128 characters of the arguments of an unknown command, such as a
+    disabled `AUTH`. A password that was cut there can't be found and replaced, so drop them all.
+
+    In `MasterNotFoundError`, redis-py lists all the options of each Sentinel's connection before
+    the reason why that Sentinel failed. Keep only the address, so that the reason fits in the log.
+    """
+    text = str(error).partition(", with args beginning with")[0]
+    return re.sub(r"<redis\..*?\)>\)>\)>", _sentinel_name, text)
+
+
+def _sentinel_name(client: re.Match[str]) -> str:
+    return "Sentinel " + ":".join(re.findall(r"[(,](?:host|port)=([^,)]+)", client[0]))

@@ -3,13 +3,17 @@
 from pathlib import Path
 
 import pytest
-from redis.asyncio.sentinel import MasterNotFoundError
+from redis.asyncio.sentinel import MasterNotFoundError, Sentinel
 from redis.exceptions import ConnectionError as RedisConnectionError
+from redis.exceptions import ResponseError
 from structlog.testing import capture_logs
 
 from gossip.conf import load
+from gossip.conf.backends import sentinel_options
+from gossip.conf.redis_url import parse_redis_url
 from gossip.host.redis.client import RedisUnavailable, redis_timeout
 from gossip.host.redis.outage import RedisOutage
+from tests.support.network.ports import free_ports
 
 
 async def warning_for(error, url="redis://db"):
@@ -51,3 +55,27 @@ async def test_library_text_is_cut_after_password_is_hidden():
     event = await warning_for(MasterNotFoundError(text), "redis://:top-secret@db")
     assert event["error"].endswith("x***x")
     assert len(event["error"]) == 300
+
+
+@pytest.mark.parametrize("password", ["s3cret", "s3cret" * 30, "s3cret-OOM"])
+async def test_arguments_that_redis_repeats_are_dropped(password):
+    text = f"unknown command 'AUTH', with args beginning with: '{password[:128]}' "
+    event = await warning_for(ResponseError(text), f"redis://:{password}@db")
+    assert "(unknown command 'AUTH')" in event["detail"]
+    assert "s3cret" not in str(event)
+    # The text of this exception appears in `/readyz` and in the response to a write.
+    with pytest.raises(RedisUnavailable, match=r"\(unknown command 'AUTH'\)$"):
+        async with redis_timeout():
+            raise ResponseError(text)
+
+
+async def test_sentinel_error_has_address_and_reason():
+    [port] = free_ports(1)
+    url = f"redis+sentinel://127.0.0.1:{port}/main?sentinel_password=redis"
+    options = sentinel_options(parse_redis_url(url))
+    sentinel = Sentinel([("127.0.0.1", port)], sentinel_kwargs=options)
+    with pytest.raises(MasterNotFoundError) as raised:
+        await sentinel.discover_master("main")
+    logged = (await warning_for(raised.value, url))["error"]
+    assert f"Sentinel 127.0.0.1:{port} - " in logged
+    assert f"connecting to 127.0.0.1:{port}" in logged

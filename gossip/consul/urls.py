@@ -1,11 +1,12 @@
 """The paths below `/v1/`. A standalone node serves them, and a site may include this module."""
 
+import re
 from typing import Final
 
 from django.http import HttpRequest, HttpResponse
 from django.urls import URLPattern, re_path
 
-from gossip.api.permissions import RouteGuard, guarded
+from gossip.api.permissions import BEARER_CHALLENGE, RouteGuard, guarded
 from gossip.api.views.base import outside_transactions
 from gossip.consul import base, catalog, kv
 
@@ -27,6 +28,10 @@ class ConsulGuard(RouteGuard):
     """A guard that accepts `X-Consul-Token` as a bearer token, overriding `Authorization`."""
 
     def refusal(self, request: HttpRequest) -> HttpResponse | None:
+        # Don't use `request.GET`, which raises an exception if the query has too many fields.
+        if re.search(r"(^|&)token=[^&]", request.META.get("QUERY_STRING", "")):
+            why = "Send the token in the X-Consul-Token header, not in the URL"
+            return self._refuse(request, 401, why, {"WWW-Authenticate": BEARER_CHALLENGE})
         if token := request.headers.get("X-Consul-Token"):
             request.META["HTTP_AUTHORIZATION"] = f"Bearer {token}"
             # Clear the cached `headers` property, so that it is rebuilt from the new `META`.

@@ -36,6 +36,7 @@ from gossip.utils.asgi import Application, Message
 from gossip.utils.client_identity import CONNECTION, Connection
 from gossip.utils.http_errors import error_json
 from gossip.utils.loopback import is_loopback, is_loopback_address
+from gossip.utils.redaction import HIDDEN
 from gossip.utils.stderr import unblocked
 from gossip.utils.unix_sockets import claim
 
@@ -132,6 +133,11 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
             self.stop()
         else:
             super().listen_error(failure)
+
+    def log_action(self, protocol: str, action: str, details: dict[str, Any]) -> None:
+        """Write a line of the access log, without the token that older Consul clients send."""
+        path = re.sub(r"(?<=[?&]token=)[^&]+", HIDDEN, details["path"])
+        super().log_action(protocol, action, details | {"path": path})
 
     async def handle_reply(self, protocol: Any, message: Message) -> None:
         """Send an ASGI message once the send buffer has room. `websocket.close` doesn't wait."""

@@ -65,7 +65,7 @@ DIFFERENT = [
     ("PUT d?cas=x x", 500, 400, "gossipnode's status codes"),
     ("PUT d?cas=1&cas=1 x", 200, 400, "Repeating an option fails with 400"),
     ("GET none?unknown", 404, 501, "a path or option isn't listed"),
-    ("GET none?token=x", 404, 501, "`?token=`"),
+    ("GET none?token=x", 404, 401, "`?token=`"),
     ("GET none?dc=other", 500, 501, "(`dc`) other than `dc1`"),
     ("GET none?stale&consistent", 400, 404, "ignores consistency options"),
     ("DELETE ?recurse", 200, 400, "empty prefix fails with 400"),

@@ -11,7 +11,7 @@ IGNORED = (
     "pretty&pretty&near=_agent&merge-central-config&stale&max_stale=5s&leader&consistent&cached"
     "&filter=&ns=&partition=&peer=&token="
 )
-NARROWING = ("filter=a", "filter=&filter=a", "node-meta=a:b", "ns=a", "peer=a", "token=a", "new")
+NARROWING = ("filter=a", "filter=&filter=a", "node-meta=a:b", "ns=a", "peer=a", "new")
 
 
 @pytest.mark.parametrize("where", sorted({*READS, "kv/k", "kv/?recurse", "kv/?keys"}))
@@ -50,6 +50,18 @@ async def test_service_registration_gets_501_suggesting_tags(
     response = await client.put(f"/v1/{where}", json={"Name": "shop"})
     assert response.status_code == 501
     assert "Use tags" in response.json()["message"]
+
+
+@pytest.mark.parametrize("method", ["GET", "PUT", "DELETE"])
+@pytest.mark.parametrize("tokens", [frozenset(), frozenset({"s3cret"})])
+async def test_token_in_url_gets_401_naming_header(configure, fake, method, tokens):
+    fake.hold(entry := Entry("k", 5, b"1"))
+    client = configure(api_tokens=tokens)
+    response = await client.request(method, "/v1/kv/k?pretty&token=s3cret")
+    assert response.status_code == 401
+    assert "X-Consul-Token header" in response.json()["message"]
+    assert "s3cret" not in response.text
+    assert await fake.held() == [entry]
 
 
 async def test_put_and_delete_accept_wait_that_go_library_adds(client, fake):

@@ -361,6 +361,20 @@ def test_authenticated_member_exchanges_large_frames_on_first_connection(
         assert member.client.stats()["linksOpened"] == 1
 
 
+@pytest.mark.quick
+def test_daphne_hides_token_in_access_log(tmp_path: Path) -> None:
+    log = tmp_path / "access.log"
+
+    class Logging(NodeProcess):
+        def command(self) -> list[str]:
+            return [*super().command(), "--access-log", str(log)]
+
+    with Logging(free_port(), tmp_path / "n", launch=Launch.DAPHNE) as node:
+        assert node.client.get("/v1/kv/k?token=s3cret&raw&token=s3cret").status == 401
+        eventually(lambda: '"GET /v1/kv/k?token=***&raw&token=***" 401' in log.read_text())
+    assert "s3cret" not in log.read_text() + node.tail()
+
+
 def test_daphne_applies_command_line_flags_and_writes_access_log(tmp_path: Path) -> None:
     log = tmp_path / "access.log"
 

@@ -19,7 +19,6 @@
 | `gossip.W009` | django-cachalot or django-dbbackup also uses the node's database |
 | `gossip.W010` | a setting of a standalone project doesn't work with the node as expected |
 | `gossip.W011` | the tables of a standalone project are in the node's database |
-| `gossip.W012` | a standalone project with an added app keeps its sessions in cookies |
 | `gossip.W013` | a standalone project with an added app or origin validator allows the host `*` |
 """
 
@@ -50,7 +49,6 @@ from gossip.utils.process_detection import is_tested
 
 HOST_CHECK = "gossip.api.middleware.HostCheck"
 
-_COOKIE_SESSIONS = "django.contrib.sessions.backends.signed_cookies"
 _CACHED_SESSIONS = (
     "django.contrib.sessions.backends.cache.SessionStore",
     "django.contrib.sessions.backends.cached_db.SessionStore",
@@ -195,26 +193,6 @@ def _shares_database(node: NodeSettings) -> bool:
         or not same_place(default, settings_of(node.database, node.data_dir))
         or bool(default.get("ATOMIC_REQUESTS"))
     )
-
-
-def cookie_sessions(**_: Any) -> list[CheckMessage]:
-    """Return W012 if the user added an app to a standalone project that has cookie sessions.
-
-    The app may store secrets in the session, and visitors can read their cookies.
-    """
-    if settings.GOSSIP.embedded or is_tested():
-        return []
-    if settings.SESSION_ENGINE != _COOKIE_SESSIONS or not has_added_app():
-        return []
-    text = (
-        "Sessions are stored in signed cookies, so users can read anything that your apps store in"
-        " them."
-    )
-    lines = '`SESSION_ENGINE = "django.contrib.sessions.backends.db"`'
-    if not apps.is_installed("django.contrib.sessions"):
-        lines = f'`INSTALLED_APPS += ["django.contrib.sessions"]` and {lines}'
-    hint = f"Add {lines} to the settings, and run `manage.py migrate`. Users must log in again."
-    return [CheckWarning(text, hint=hint, id="gossip.W012")]
 
 
 def wildcard_host(**_: Any) -> list[CheckMessage]:
@@ -501,7 +479,6 @@ def register_all() -> None:
     register(host_header, "gossip", Tags.security)
     register(project_settings, "gossip", "gossip_project")
     register(shared_database, "gossip", "gossip_project")
-    register(cookie_sessions, "gossip", "gossip_project", Tags.security)
     register(wildcard_host, "gossip", "gossip_project", Tags.security)
     register(supported_database, "gossip")
     register(durable_sqlite, "gossip")

@@ -44,11 +44,12 @@ SECRET_KEY = SimpleLazyObject(lambda: secret_key(in_force.GOSSIP))
 ALLOWED_HOSTS = ["*"]
 
 # Before you add an app, copy the first code block of docs/django/extend.md to the end of this file.
-# It sets up a separate database, sessions that clients can't read, and a list of allowed hosts.
+# It sets up a separate database and a list of allowed hosts.
 INSTALLED_APPS = [
     "gossip.admin.apps.NodeAdminConfig",
     "django.contrib.auth",
     "django.contrib.contenttypes",
+    "django.contrib.sessions",
     "django.contrib.messages",
     "django.contrib.staticfiles",
     "channels",
@@ -100,11 +101,9 @@ STATIC_URL = f"{GOSSIP.path_prefix}/static/"
 
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 
-# Sessions are stored in signed cookies, so they need no table and survive a restart. Browsers share
-# cookies between ports, so nodes on one host need different cookie names. The names contain the
-# public URL's port, if it has one, because that is the same in all of a node's processes.
+# Browsers share cookies between ports, so nodes on one host need different cookie names. The names
+# contain the public URL's port, if it has one, because that is the same in all its processes.
 _PUBLIC_PORT = urlsplit(GOSSIP.public_url).port or "public"
-SESSION_ENGINE = "django.contrib.sessions.backends.signed_cookies"
 SESSION_COOKIE_NAME = f"gossip_session_{_PUBLIC_PORT}"
 SESSION_COOKIE_AGE = 12 * 3600
 SESSION_COOKIE_PATH = f"{GOSSIP.path_prefix}/"

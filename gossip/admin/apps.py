@@ -5,7 +5,10 @@ from typing import Final
 from django.apps import apps
 from django.contrib import admin
 from django.contrib.admin.apps import SimpleAdminConfig
+from django.contrib.auth.signals import user_logged_in
 from django.utils.module_loading import module_has_submodule
+
+from gossip.admin.sessions import remove_expired
 
 _OURS: Final = frozenset({"django.contrib.auth", "django.contrib.contenttypes", "gossip"})
 
@@ -21,6 +24,7 @@ class NodeAdminConfig(SimpleAdminConfig):
         The system checks can validate that app's model admins only after they are registered.
         """
         super().ready()
+        user_logged_in.connect(remove_expired)
         added = (app for app in apps.get_app_configs() if app.name not in _OURS)
         if any(module_has_submodule(app.module, "admin") for app in added):
             admin.autodiscover()

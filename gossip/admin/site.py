@@ -2,9 +2,10 @@
 
 import os
 from contextlib import suppress
+from functools import wraps
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 from django.conf import settings
 from django.contrib import messages
@@ -13,11 +14,12 @@ from django.contrib.auth import get_user_model
 from django.contrib.auth.decorators import login_not_required
 from django.db import DatabaseError
 from django.http import HttpRequest, HttpResponse
+from django.http.response import HttpResponseBase
 from django.urls import URLPattern, URLResolver
 from django.utils.decorators import method_decorator
 from django.utils.html import format_html
 
-from gossip.admin import tables
+from gossip.admin import sessions, tables
 from gossip.admin.guards import View, same_origin_only
 from gossip.admin.login_limit import LoginLimit, TooManyAttempts
 from gossip.core.wire.addresses import host_and_port
@@ -49,7 +51,18 @@ class NodeAdminSite(AdminSite):
 
     def admin_view(self, view: View, cacheable: bool = False) -> View:
         """Wrap a view in Django's usual checks, and stop pages of other origins from loading it."""
-        return same_origin_only(super().admin_view(view, cacheable))
+        checked = super().admin_view(view, cacheable)
+
+        @wraps(checked)
+        def with_session(request: HttpRequest, /, *args: Any, **kwargs: Any) -> HttpResponseBase:
+            try:
+                # Load the session and its user now, so that we don't catch the view's own errors.
+                bool(request.user)
+            except DatabaseError as error:
+                return sessions.unavailable("log in", error)
+            return checked(request, *args, **kwargs)
+
+        return same_origin_only(cast("View", with_session))
 
     def each_context(self, request: HttpRequest) -> dict[str, Any]:
         """Name this node in the header and the title, once the user has logged in.
@@ -68,6 +81,12 @@ class NodeAdminSite(AdminSite):
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
         """Show Django's login, unless too many logins from this address or proxy have failed."""
+        try:
+            return self._login(request, extra_context)
+        except DatabaseError as error:
+            return sessions.unavailable("log in", error)
+
+    def _login(self, request: HttpRequest, extra_context: dict[str, Any] | None) -> HttpResponse:
         if request.method != "POST":
             _explain_first_user(request)
             return super().login(request, extra_context)
@@ -79,15 +98,29 @@ class NodeAdminSite(AdminSite):
             text = f"Too many failed logins from {address}: {error}"
             headers = {"Retry-After": str(error.retry_after)}
             return HttpResponse(text, "text/plain; charset=utf-8", status=429, headers=headers)
-        response = super().login(request, extra_context)
+        try:
+            response = super().login(request, extra_context)
+        except DatabaseError:
+            self.login_limit.take_back(attempt)
+            raise
         # Only a redirect shows that the login succeeded. `request.user` doesn't, because the client
         # may have been logged in already.
         if response.status_code == HTTPStatus.FOUND:
             self.login_limit.take_back(attempt)
+            sessions.save_now(request, response)
         else:
             _log.warning("admin_login_failed", address=address)
             _explain_first_user(request)
         return response
+
+    def logout(  # type: ignore[override] # The stubs allow only a `TemplateResponse`
+        self, request: HttpRequest, extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        """Delete the session, or tell the user that it is still valid."""
+        try:
+            return super().logout(request, extra_context)
+        except DatabaseError as error:
+            return sessions.unavailable("log out", error)
 
     def get_urls(self) -> list[URLPattern | URLResolver]:
         """Register the model admins of all apps, and return the site's URL patterns.

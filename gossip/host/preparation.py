@@ -6,8 +6,10 @@ migrations and for rows that belong in the node's database.
 """
 
 import threading
+from contextlib import suppress
 from typing import Final
 
+from django.conf import settings as project_settings
 from django.core.exceptions import ImproperlyConfigured
 from django.db import Error as DatabaseFailure
 from django.db import connections
@@ -66,6 +68,11 @@ def prepare_tables(settings: NodeSettings) -> None:
             raise ConfigurationError(f"The node didn't start, because it has no keys. {unused}")
         _log.warning("state_unused", detail=unused)
     keep_location(settings.data_dir, alias=alias)
+    if not settings.embedded:
+        # Generate the secret key now, because the disk may be full by the time of the first login.
+        # Only the admin needs the key, so leave it to the admin to report an unusable file.
+        with suppress(ConfigurationError, ImproperlyConfigured):
+            str(project_settings.SECRET_KEY)
     if alias == "default":
         _make_first_user(settings)
     if settings.offline:

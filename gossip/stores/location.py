@@ -22,7 +22,7 @@ KEY_FILE: Final = "identity.pem"
 """The file in the data directory that holds the node's private key (PKCS #8, PEM, mode 0600)."""
 ELSEWHERE_FILE: Final = "database"
 """The file in the data directory that holds the database server's URL. Not created for SQLite."""
-SHIPPED_APPS: Final = frozenset({"admin", "auth", "contenttypes", "gossip"})
+SHIPPED_APPS: Final = frozenset({"admin", "auth", "contenttypes", "gossip", "sessions"})
 """The apps that have tables in a standalone node by default. Other apps belong to the user."""
 MOVE_GUIDE: Final = "docs/django/databases.md"
 

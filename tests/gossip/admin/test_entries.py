@@ -3,7 +3,7 @@
 import re
 import time
 from dataclasses import replace
-from types import SimpleNamespace
+from datetime import timedelta
 from urllib.parse import quote
 
 import pytest
@@ -13,6 +13,7 @@ from django.contrib.auth.models import Permission, User
 from django.db import ProgrammingError, connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
+from django.utils import timezone
 from django.utils.html import strip_tags
 from pytest_django import Settings
 
@@ -64,7 +65,7 @@ def test_entry_list_runs_few_queries_and_no_full_table_scan(client: Client, quer
     _, queries = listed(client, query)
     # The queries load the user, look for case variants of the prefix, select and count the keys,
     # and load the current page and its rows.
-    assert len(queries) <= 11
+    assert len(queries) <= 12
     for sql in queries:
         with connection.cursor() as cursor:
             cursor.execute(f"EXPLAIN QUERY PLAN {sql}")
@@ -451,10 +452,9 @@ def test_form_without_csrf_token_is_rejected(admin_user: User) -> None:
 def test_login_session_expires_after_12_hours(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    began = time.time()
+    began = timezone.now()
     for hours, status in ((11.9, 200), (12.1, 302)):
-        later = SimpleNamespace(time=lambda hours=hours: began + hours * 3_600)
-        monkeypatch.setattr("django.core.signing.time", later)
+        monkeypatch.setattr(timezone, "now", lambda hours=hours: began + timedelta(hours=hours))
         assert client.get(LIST).status_code == status
 
 

@@ -88,14 +88,11 @@ def test_missing_host_header_middleware_causes_error(settings: Settings) -> None
 
 
 @pytest.mark.parametrize("embedded", [False, True])
-def test_cookie_session_and_wildcard_host_warnings_apply_only_to_standalone_node(
-    settings, monkeypatch, embedded
-):
+def test_wildcard_host_warning_applies_only_to_standalone_node(settings, monkeypatch, embedded):
     monkeypatch.setattr(checks, "is_tested", lambda: False)
     monkeypatch.setattr(checks, "has_added_app", lambda: True)
     settings.GOSSIP = replace(settings.GOSSIP, embedded=embedded)
-    found = ids(checks.cookie_sessions() + checks.wildcard_host())
-    assert found == ([] if embedded else ["gossip.W012", "gossip.W013"])
+    assert ids(checks.wildcard_host()) == ([] if embedded else ["gossip.W013"])
 
 
 DURABLE = {

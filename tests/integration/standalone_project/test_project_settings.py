@@ -45,11 +45,9 @@ def test_applying_system_check_hints_clears_warnings_caused_by_adding_an_app(tmp
     assert "no issues" in checkout.manage("check")
     checkout.add(APP)
     output = checkout.manage("check")
-    assert ids(output) == ["W012", "W013"]
+    assert ids(output) == ["W013"]
     checkout.add({SETTINGS: "\n".join(re.findall(r"`([A-Z_]+ \+?= .*?)`", output))})
-    # Following the hints adds the sessions table. That is the project's first table of its own, so
-    # W011 now warns that the project shares the node's database.
-    assert ids(checkout.manage("check")) == ["W011"]
+    assert "no issues" in checkout.manage("check")
 
 
 def test_consumer_with_origin_validator_triggers_allowed_hosts_warning(tmp_path):
@@ -70,7 +68,7 @@ def test_every_server_logs_settings_warnings_without_revealing_tokens(tmp_path, 
     checkout.add({SETTINGS: f"GOSSIP_API_TOKENS = os.environ['GOSSIP_READ_TOKENS'] = {TOKEN!r}"})
     with checkout:
         output = checkout.tail()
-    for word in ("SESSION_ENGINE", "ALLOWED_HOSTS", "GOSSIP_API_TOKENS", "GOSSIP_READ_TOKENS"):
+    for word in ("ALLOWED_HOSTS", "GOSSIP_API_TOKENS", "GOSSIP_READ_TOKENS"):
         assert word in output
     assert TOKEN not in output
 

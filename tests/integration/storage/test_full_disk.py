@@ -5,12 +5,14 @@ import json
 import os
 import tempfile
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from tests.support import system
 from tests.support.child_process import run_command
+from tests.support.clients.admin_browser import SUPERUSER, Browser
 from tests.support.network.ports import free_port
 from tests.support.nodes.earlier_releases import checkout
 from tests.support.nodes.node_process import NodeProcess
@@ -160,3 +162,14 @@ def test_upgrade_needs_only_one_free_megabyte(
         node.client.set("key/0", "after")
         node.client.set("new", "after")
         assert node.client.data() == values
+
+
+def test_login_on_full_disk_explains_failure_and_works_once_space_is_free(on_sqlite, disk):
+    on_sqlite.settings |= SUPERUSER
+    with on_sqlite as node, closing(Browser(node)) as browser:
+        filler = fill(disk)
+        refused = browser.log_in()
+        assert refused.status_code == 503
+        assert "disk is full" in refused.text
+        filler.unlink()
+        assert "Log out" in browser.log_in().text

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.child_process import ROOT, clean_environment, run_python
-from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.cluster import Cluster, with_key
 from tests.support.nodes.earlier_releases import checkout, run_from
 
 pytestmark = pytest.mark.full
@@ -62,7 +62,10 @@ def clusters(tmp_path_factory, code):
 
         def cluster_of(release):
             if release not in started:
-                cluster = Cluster(tmp_path_factory.mktemp("nodes"), 2, settings=SETTINGS)
+                directory = tmp_path_factory.mktemp("nodes")
+                cluster = Cluster(directory, 2, settings=SETTINGS | with_key(directory))
+                for client in cluster.clients:
+                    client.token = TOKEN
                 if release in RELEASES:
                     for node in cluster:
                         run_from(node, code[release])

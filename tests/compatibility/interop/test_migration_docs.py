@@ -94,7 +94,9 @@ async def test_documented_forget_command_removes_replaced_legacy_node(tmp_path: 
     [line] = re.findall(r"^gossipnode (forget .*)", TEXT, re.MULTILINE)
     old, new = free_ports(2)
     token = "the-token-of-the-operator"
-    stays = NodeProcess(new, tmp_path / "stays", settings=SETTINGS | {"GOSSIP_API_TOKENS": token})
+    settings = SETTINGS | {"GOSSIP_ADMISSION": "off", "GOSSIP_API_TOKENS": token}
+    stays = NodeProcess(new, tmp_path / "stays", settings=settings)
+    stays.client.token = token
     joins = SETTINGS | {"GOSSIP_BOOTSTRAP_PEERS": stays.url}
     async with running(stays):
         async with legacy("node-1", port=old, bootstrap=[stays.url]):

@@ -17,6 +17,7 @@ from tests.support.clients.raw_sockets import listens
 from tests.support.marks import mostly_full
 from tests.support.network.closed_port import CLOSED
 from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import with_key
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.sites.temporary_projects import ADMIN, SITE, Project
 from tests.support.system import program
@@ -44,6 +45,9 @@ class Site(Project):
     def deploy(self, **variables):
         self.add({"settings.py": "DEBUG = False"})
         self.settings |= variables
+
+    def require_token(self):
+        self.client.token = self.settings["GOSSIP_API_TOKENS"] = "a-token-of-the-test"
 
     def serve(self, line):
         command = [sys.executable, "-m", *line.format(port=self.port).split()]
@@ -80,10 +84,12 @@ def test_production_cluster_rejects_development_data_directory(site, variable):
 
 @pytest.mark.parametrize("kept", mostly_full(["production", "laptop"]))
 def test_site_recovers_after_deleting_development_marker_or_directory(site, tmp_path, kept):
-    with NodeProcess(free_port(), tmp_path / "production") as production:
+    key = with_key(tmp_path)
+    with NodeProcess(free_port(), tmp_path / "production", settings=key) as production:
         production.client.set("k", "production")
         site.try_a_value()
-        site.deploy(GOSSIP_BOOTSTRAP_PEERS=production.url)
+        site.deploy(GOSSIP_BOOTSTRAP_PEERS=production.url, **key)
+        site.require_token()
         with site.serve("uvicorn --port {port} shop.asgi:application") as server:
             server.wait_for("Uvicorn running")
             answer = site.client.read("k")

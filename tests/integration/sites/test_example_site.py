@@ -16,6 +16,7 @@ from tests.support.clients.chromium import Visit, chromium
 from tests.support.docs.manual import code_blocks, text_of
 from tests.support.marks import mostly_full
 from tests.support.network.ports import free_port, free_ports
+from tests.support.nodes.cluster import with_key
 from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.syncing_node import catching_up
@@ -28,6 +29,10 @@ def manage(site: Path, *arguments: str, **environ: str) -> str:
     env = checkout_environment(**environ)
     done = run_python("manage.py", *arguments, cwd=site, env=env, warm=True)
     return done.stdout + done.stderr
+
+
+def require_token(instance: Instance) -> None:
+    instance.client.token = instance.settings["GOSSIP_API_TOKENS"] = "a-token-of-the-test"
 
 
 @pytest.fixture(scope="module")
@@ -48,12 +53,19 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def instances(made: Path, request: pytest.FixtureRequest) -> Iterator[list[Instance]]:
+def instances(
+    made: Path, tmp_path: Path, request: pytest.FixtureRequest
+) -> Iterator[list[Instance]]:
     """Two instances of the site that share its database. The first is the bootstrap peer."""
     ports = free_ports(2)
     first = {"GOSSIP_BOOTSTRAP_PEERS": f"ws://localhost:{ports[0]}/ws"}
     path = {"PYTHONPATH": f"{LONG_TIMEOUTS['PYTHONPATH']}:{made}"}
     started = [Instance(port, made, request.param, LONG_TIMEOUTS | path | first) for port in ports]
+    if request.param is not Server.RUNSERVER:
+        key = with_key(tmp_path)
+        for each in started:
+            each.settings |= key
+            require_token(each)
     if request.param in {Server.UVICORN, Server.GUNICORN}:
         # These servers do not tell the node on which port they listen.
         for each in started:
@@ -84,7 +96,8 @@ def test_site_instances_share_flags_on_every_server(instances: list[Instance]) -
     eventually(lambda: all("Lamp: 3900" in page(each) for each in instances))
     assert instances[0].client.request("POST", "/flags/sale", b"on=").status == 403
     assert "flags/sale" in browser.get("/admin/gossip/entryrow/")
-    assert 'href="/cluster/gossip/data/flags%2Fsale"' in browser.get("/cluster/?prefix=flags/")
+    status_page = instances[0].client.get("/cluster/?prefix=flags/")
+    assert b'href="/cluster/gossip/data/flags%2Fsale"' in status_page.body
     # Retry, because a `join` message that was delayed by a starting process makes the sender's
     # clock look slow. The health warning clears in the next gossip round.
     eventually(lambda: '"status":"healthy"' in browser.get("/cluster/gossip/health"))
@@ -137,7 +150,10 @@ def page(instance: Instance) -> str:
 def test_site_serves_during_initial_sync_and_then_applies_synced_flags(
     made: Path, tmp_path: Path
 ) -> None:
-    site = Instance(free_port(), made, Server.DAPHNE, {"GOSSIP_MAX_STATE_BYTES": "123456"})
+    # The fake legacy peer of `catching_up` can't use a cluster key.
+    settings = {"GOSSIP_MAX_STATE_BYTES": "123456", "GOSSIP_ADMISSION": "off"}
+    site = Instance(free_port(), made, Server.DAPHNE, settings)
+    require_token(site)
     with NodeProcess(free_port(), tmp_path / "source") as source:
         source.client.set("flags/sale", True)
         try:
@@ -175,6 +191,7 @@ def test_django_commands_do_not_create_data_directory(made: Path, tmp_path: Path
 @pytest.mark.full
 def test_gossip_commands_work_in_example_project(made: Path, tmp_path: Path) -> None:
     site = Instance(free_port(), made, Server.DAPHNE)
+    require_token(site)
     its = {"GOSSIP_DATA_DIR": str(site.data_dir)}
     site.start()
     try:

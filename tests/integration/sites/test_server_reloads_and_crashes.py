@@ -112,7 +112,13 @@ class Site:
         self._shop = shop = example.copy(directory / "site")
         self._lock = directory / "node" / "engine.lock"
         append_to_files(shop / "shop", ADDED)
-        settings = {"NODE_ID": "site", "GOSSIP_DATA_DIR": str(self._lock.parent)}
+        settings = {
+            "NODE_ID": "site",
+            "GOSSIP_DATA_DIR": str(self._lock.parent),
+            # The tests' raw sockets and fake peers have no credentials.
+            "GOSSIP_ADMISSION": "off",
+            "GOSSIP_READ_ACCESS": "open",
+        }
         self.server = self.node = Program(f"{typed(server)} {options}", shop, settings)
         self.pages = "/cluster"
         if server == "wsgi":

@@ -67,7 +67,7 @@ def test_custom_views_and_consumers_are_served(tmp_path, launch, prefix):
         form = {"csrfmiddlewaretoken": re.search(r'value="(\w+)"', page.text)[1]}
         assert web.post("/page/", data=form).status_code == 200
         assert web.get("/later").text == web.get("/gossip/data/mine").text == "later blue"
-        assert web.get("/gossip/data/colour").json()["data"] == "blue"
+        assert web.get("/gossip/data/colour", headers=BEARER).json()["data"] == "blue"
         assert web.get("/static/shop.css").status_code == 200
         assert web.get("/nowhere").json()["success"] is False
         assert web.get("/fault").json()["success"] is False
@@ -90,12 +90,12 @@ def test_custom_middleware_applies_to_every_request(tmp_path, launch, prefix):
             assert web.post("/gossip/data", json=WRITE, headers=headers).status_code == 418
         web.headers["X-Gate"] = "open"
         assert web.post("/gossip/data", json=WRITE).status_code == 401
-        with web.stream("GET", "/gossip/events") as stream:
+        with web.stream("GET", "/gossip/events", headers=BEARER) as stream:
             written = web.post("/gossip/data", json=WRITE, headers=BEARER)
             assert any("blue" in line for line in stream.iter_lines())
         assert written.status_code == 201
         assert int(written.headers["X-Size"]) == len(written.request.content)
-        assert statuses(web, DATA) == {200}
+        assert statuses(web, DATA, headers=BEARER) == {200}
         assert web.post("/").status_code == 405
 
 
@@ -180,14 +180,15 @@ def test_drf_permission_class_protects_all_data_endpoints(tmp_path, launch, pref
             assert sum("sqlite3" in name for name in web.node.open_files()) < before + 8
 
 
-def test_admin_session_satisfies_permission_class_but_writes_need_token(tmp_path):
+def test_admin_session_satisfies_permission_class_but_node_still_needs_token(tmp_path):
     variables = USER | {"GOSSIP_API_TOKENS": TOKEN}
     with serving(tmp_path, CLOSED, **variables) as web, closing(Browser(web.node)) as browser:
         assert web.post("/gossip/data", json=WRITE, headers=BEARER).status_code == 403
         browser.log_in()
         web.cookies.update(browser._http.cookies)
         assert NAME in web.get("/page/").text
-        assert statuses(web, ["/", "/gossip/data"]) == {200}
+        assert statuses(web, ["/", "/gossip/data"]) == {401}
+        assert statuses(web, ["/", "/gossip/data"], headers=BEARER) == {200}
         assert web.post("/gossip/data", json=WRITE).status_code == 401
         assert web.post("/gossip/data", json=WRITE, headers=BEARER).status_code == 201
 
@@ -219,7 +220,8 @@ def test_secure_ssl_redirect_applies_to_api(tmp_path, launch, prefix):
 SECURE_SSL_REDIRECT, SECURE_REDIRECT_EXEMPT = True, ["readyz$"]
 SECURE_PROXY_SSL_HEADER = "HTTP_X_FORWARDED_PROTO", "https"
 """
-    with serving(tmp_path, settings, launch, prefix) as web:
+    with serving(tmp_path, settings, launch, prefix, GOSSIP_API_TOKENS=TOKEN) as web:
+        web.headers.update(BEARER)
         moved = web.get("/gossip/data").headers["Location"]
         assert moved == f"https://localhost:{web.node.port}{prefix}/gossip/data"
         assert web.get("/gossip/data", headers={"X-Forwarded-Proto": "https"}).is_success
@@ -251,7 +253,7 @@ LOGGING = {
     variables = USER | {"GOSSIP_API_TOKENS": TOKEN}
     with serving(tmp_path, settings, launch, **variables) as web:
         for path in ("/gossip/data", "/later"):
-            assert web.get(path, headers={"Host": "www.shop.example"}).is_success
+            assert web.get(path, headers=BEARER | {"Host": "www.shop.example"}).is_success
             refused = web.get(path, headers={"Host": "192.0.2.1"})
             assert refused.json()["message"].endswith("name it in ALLOWED_HOSTS")
         fault = web.get("/fault").text
@@ -315,7 +317,8 @@ urlpatterns = [path("help", later), *urlpatterns, path("", include(mine))]
 
 def test_allowed_hosts_applies_to_both_host_and_x_forwarded_host(tmp_path):
     settings = "USE_X_FORWARDED_HOST, ALLOWED_HOSTS = True, ['shop.example']"
-    with serving(tmp_path, settings) as web:
+    with serving(tmp_path, settings, GOSSIP_API_TOKENS=TOKEN) as web:
+        web.headers.update(BEARER)
         for host, forwarded, status in [
             ("localhost", "shop.example", 200),
             ("shop.example", "other.example", 400),

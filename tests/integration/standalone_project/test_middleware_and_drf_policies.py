@@ -173,7 +173,7 @@ REST_FRAMEWORK["DEFAULT_PERMISSION_CLASSES"] = ["rest_framework.permissions.IsAd
         # authorize a write.
         assert web.put(KEY, json=3, headers=own_page).status_code == 401
         assert web.put(KEY, json=4, headers=own_page, auth=("", TOKEN)).status_code == 401
-        assert web.get(KEY).json()["data"] == 1
+        assert web.get(KEY, headers=BEARER).json()["data"] == 1
 
 
 def test_session_write_to_node_without_tokens_requires_csrf_token(tmp_path):

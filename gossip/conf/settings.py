@@ -277,7 +277,7 @@ class NodeSettings:
         "Whether other nodes must authenticate in order to join. With `require`, they must. With"
         " `accept`, nodes authenticate if they can, but unauthenticated nodes can join too. With"
         " `off`, anyone who can reach this node can join.",
-        unset="`require` with a cluster key or members file, otherwise only local nodes can join",
+        unset="`require` with a key or members file, otherwise only local nodes",
         engine=True,
     )
     redis_url: str | None = variable(

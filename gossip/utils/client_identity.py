@@ -43,8 +43,11 @@ class Connection(NamedTuple):
 class Client:
     """The sender of one request. Create it with `of_scope()` or `of_request()`."""
 
-    def __init__(self, reported: str, headers: Mapping[str, str], scope: Scope) -> None:
+    def __init__(
+        self, reported: str, headers: Mapping[str, str], scope: Scope, protocol: str = ""
+    ) -> None:
         self._reported, self._headers, self._scope = reported, headers, scope
+        self._is_http_1_0 = protocol == "HTTP/1.0" or scope.get("http_version") == "1.0"
         self._connection: Connection | None = scope.get(CONNECTION)
         address, header = self._connection or ("", "")
         self._header = header or "x-forwarded-for"
@@ -66,9 +69,8 @@ class Client:
     def of_request(cls, request: "HttpRequest") -> Self:
         """Return the client of a Django request, under either ASGI or WSGI."""
         reported = request.META.get("REMOTE_ADDR", "")
-        if (scope := getattr(request, "scope", None)) is None:
-            scope = {"http_version": request.META.get("SERVER_PROTOCOL", "").removeprefix("HTTP/")}
-        return cls(reported, request.headers, scope)
+        protocol = request.META.get("SERVER_PROTOCOL", "")
+        return cls(reported, request.headers, getattr(request, "scope", {}), protocol)
 
     @property
     def is_local(self) -> bool:
@@ -86,7 +88,7 @@ class Client:
         found = _WITH_PORT.fullmatch(asked)
         name = ((found[1] or found[2]) if found else asked).removesuffix(".")
         is_ours = is_loopback(name) or name.endswith(".localhost") or name in aliases
-        return self.is_local and is_ours and self._scope.get("http_version") != "1.0"
+        return self.is_local and is_ours and not self._is_http_1_0
 
     @property
     def is_on_loopback(self) -> bool:
@@ -152,7 +154,7 @@ class Client:
     def _is_in_header(self, host: str) -> bool:
         """Return True if an ASGI server could have taken `host` from the forwarding header."""
         header = self._headers.get(self._header, "")
-        return bool(host and "type" in self._scope) and _delimited(host) in _delimited(header)
+        return bool(host and self._scope) and _delimited(host) in _delimited(header)
 
     def _last_forwarded(self) -> str:
         last = self._headers.get(self._header, "").rpartition(",")[2].strip()

@@ -141,7 +141,7 @@ class HealthView(NodeView):
         except (services.NoEngine, services.Unavailable) as error:
             if rights is STRANGER:
                 # The original message may contain paths, and the address of Redis.
-                raise services.Unavailable(Problem.WORKER.reason()) from error
+                raise services.Unavailable("the node is unavailable") from error
             raise
         if rights.scope is not None:
             shorten = kind_of if rights is STRANGER else _without_keys

@@ -2,6 +2,7 @@
 
 import httpx
 import pytest
+from django.test import AsyncClient
 
 from gossip.api.handler import ApiHandler
 from gossip.api.schema import document
@@ -30,14 +31,20 @@ async def test_a_client_on_this_machine_may_write_without_a_token(
     assert (await write(configure(address=address))).status_code == 201
 
 
+async def assert_refused(client: httpx.AsyncClient, fake: FakeNode, cause: str) -> None:
+    """Check that the client can neither read nor write, and is told the cause and the remedy."""
+    for answer in await write(client), await client.get("/gossip/data"):
+        assert answer.status_code == 403
+        assert cause in answer.json()["message"]
+        assert "GOSSIP_API_TOKENS" in answer.json()["hint"]
+    assert await fake.get("k") is None
+
+
 @pytest.mark.parametrize("address", [REMOTE, "::ffff:192.0.2.7", "2001:db8::1", "", "unix:"])
-async def test_a_remote_client_may_not_write_without_a_token(
+async def test_remote_client_is_refused_without_token(
     configure: Configure, fake: FakeNode, address: str
 ) -> None:
-    answer = await write(configure(address=address))
-    assert answer.status_code == 403
-    assert "GOSSIP_API_TOKENS" in answer.json()["message"]
-    assert await fake.get("k") is None
+    await assert_refused(configure(address=address), fake, "direct requests to localhost")
 
 
 async def test_a_client_without_an_address_may_not_write(fake: FakeNode) -> None:
@@ -47,52 +54,41 @@ async def test_a_client_without_an_address_may_not_write(fake: FakeNode) -> None
 
 @pytest.mark.parametrize(
     "header",
-    ["X_Forwarded_For", "X_Forwarded_Proto", "X_Forwarded_Host", "Forwarded", "Via", "X_Real_IP"],
+    [
+        *("X-Forwarded-For", "X-Forwarded-Proto", "X-Forwarded-Host"),
+        *("Forwarded", "Via", "X-Real-IP", "Host"),
+    ],
 )
-async def test_a_proxy_on_this_machine_may_not_write_without_a_token(
+async def test_proxy_on_this_machine_is_refused_without_token(
     client: httpx.AsyncClient, fake: FakeNode, header: str
 ) -> None:
-    answer = await write(client, **{header: "127.0.0.1"})
-    assert answer.status_code == 403
-    assert "proxy" in answer.json()["message"]
-    assert await fake.get("k") is None
+    client.headers[header] = "192.0.2.1" if header == "Host" else "127.0.0.1"
+    await assert_refused(client, fake, "direct requests to localhost")
 
 
 @pytest.mark.parametrize(
-    "exposed",
+    ("exposed", "cause"),
     [
-        {"host": "0.0.0.0"},
-        {"host": "::"},
-        {"public_url": "https://node.example"},
-        {"gossip_public_url": "wss://node.example/ws"},
-        {"binds_itself": False},
+        ({"host": "0.0.0.0"}, "HOST lets other machines connect"),
+        ({"host": "::"}, "HOST lets other machines connect"),
+        ({"public_url": "https://node.example"}, "its PUBLIC_URL"),
+        ({"gossip_public_url": "wss://node.example/ws"}, "its GOSSIP_PUBLIC_URL"),
+        ({"knows_host": False}, "HOST doesn't say"),
+        ({"in_site_server": True, "local_http": True}, "production server"),
     ],
 )
-async def test_an_exposed_node_refuses_writes_without_a_token(
-    configure: Configure, fake: FakeNode, exposed: dict[str, object]
+async def test_exposed_node_refuses_local_client_without_token(
+    configure: Configure, fake: FakeNode, exposed: dict[str, object], cause: str
 ) -> None:
-    answer = await write(configure(**exposed))
-    assert answer.status_code == 403
-    assert "GOSSIP_API_TOKENS" in answer.json()["message"]
+    await assert_refused(configure(**exposed), fake, cause)
 
 
-async def test_write_without_token_is_refused_if_node_does_not_know_its_bind_address(
-    configure: Configure, fake: FakeNode
+@pytest.mark.parametrize("site", [{}, {"embedded": True, "in_site_server": True}])
+async def test_django_test_client_counts_as_local(
+    configure: Configure, fake: FakeNode, site: dict[str, object]
 ) -> None:
-    """Under a third-party ASGI server, the node relies on the `HOST` variable for the address."""
-    message = (await write(configure(binds_itself=False))).json()["message"]
-    assert "HOST" in message
-    assert "other machines" not in message
-    configured = configure(binds_itself=False, host_given=True)
-    assert (await write(configured)).status_code == 201
-
-
-async def test_refused_write_suggests_api_token_if_node_is_embedded_in_django_site(
-    configure: Configure, fake: FakeNode
-) -> None:
-    message = (await write(configure(binds_itself=False, embedded=True))).json()["message"]
-    assert "GOSSIP_API_TOKENS" in message
-    assert "HOST" not in message
+    configure(extra_hosts=("testserver",), **site)
+    assert (await AsyncClient().get("/gossip/data")).status_code == 200
 
 
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
@@ -105,11 +101,15 @@ async def test_remote_put_and_delete_without_token_are_refused(
     assert await fake.get("k") == Entry("k", 5, b"1")
 
 
-async def test_anybody_may_read_by_default(configure: Configure, fake: FakeNode) -> None:
+@pytest.mark.parametrize("tokens", [TOKENS, frozenset()])
+async def test_read_access_open_lets_anybody_read_but_not_write(
+    configure: Configure, fake: FakeNode, tokens: frozenset[str]
+) -> None:
     fake.hold(Entry("k", 5, b"1"))
-    client = configure(address=REMOTE, host="0.0.0.0", api_tokens=TOKENS)
+    client = configure(address=REMOTE, host="0.0.0.0", api_tokens=tokens, read_access="open")
     for path in ("/gossip/data", "/gossip/data/k", "/gossip/state", "/gossip/peers"):
         assert (await client.get(path)).status_code == 200
+    assert (await write(client)).status_code == (401 if tokens else 403)
 
 
 # With tokens
@@ -234,12 +234,12 @@ READS = (
 @pytest.fixture
 def closed(configure: Configure, fake: FakeNode) -> httpx.AsyncClient:
     fake.hold(Entry("k", 5, b"1"))
-    return configure(api_tokens=TOKENS, read_access="token")
+    return configure(api_tokens=TOKENS)
 
 
-@pytest.mark.parametrize("path", READS)
+@pytest.mark.parametrize("path", [path for path in READS if path != "/gossip/health"])
 @pytest.mark.parametrize("method", ["GET", "HEAD"])
-async def test_read_without_token_gets_401_if_reads_need_token(
+async def test_local_read_without_token_gets_401_if_node_has_tokens(
     closed: httpx.AsyncClient, method: str, path: str
 ) -> None:
     refused = await closed.request(method, path)

@@ -19,7 +19,7 @@ def test_tokenless_write_to_unknown_host_is_refused_without_host_middleware():
     rebound = scope("PUT", b"/gossip/data/k", headers={"host": "other.example"})
     refusal = guard.refusal(bare_request(rebound))
     assert refusal.status_code == 403
-    assert "GOSSIP_ALLOWED_HOSTS" in refusal.text
+    assert "direct requests to localhost" in refusal.text
 
 
 def test_local_access_mode_refuses_remote_read_without_middleware(configure):
@@ -103,6 +103,7 @@ def test_request_may_identify_user_if_it_has_session_or_foreign_credentials(
 async def test_trusted_forwarded_host_and_host_must_both_be_allowed(
     client, settings, host, forwarded, status
 ):
+    settings.GOSSIP = replace(settings.GOSSIP, read_access="open")
     settings.USE_X_FORWARDED_HOST = True
     settings.ALLOWED_HOSTS = ["node.example"]
     headers = {"Host": host, "X-Forwarded-Host": forwarded}

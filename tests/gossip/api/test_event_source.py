@@ -32,7 +32,9 @@ async def stopping(request: Scope) -> Answer:
 
 async def refusal(why: str, request: Scope, configure: Configure, directory: Path) -> Answer:
     tokens = directory / "missing" if why == "GOSSIP_TOKENS_FILE" else None
-    configure(cors_origins=frozenset({APP}), tokens_file=tokens, read_access="token" if tokens else None)
+    configure(
+        cors_origins=frozenset({APP}), tokens_file=tokens, read_access="token" if tokens else None
+    )
     if why == "is stopping":
         return await stopping(request)
     return await ask(ApiHandler() if tokens else NodeApplication(ApiHandler()), request)

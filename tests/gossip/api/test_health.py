@@ -146,3 +146,55 @@ async def test_a_process_without_a_node_is_not_ready(configure: Configure) -> No
     answer = await configure().get("/readyz")
     assert answer.status_code == 503
     assert answer.json()["reasons"] == ["no node runs in this process"]
+
+
+# Strangers
+
+TOKENS = {"api_tokens": frozenset({"secret"})}
+DETAILED = "lost: web-2 (10.0.0.2:3001) stopped responding"
+
+
+@pytest.mark.parametrize(
+    ("node_settings", "headers", "shown"),
+    [
+        ({}, {}, DETAILED),
+        ({}, {"Via": "proxy"}, "lost"),
+        ({}, {"Host": "192.0.2.1"}, "lost"),
+        ({"address": "192.0.2.7"}, {}, "lost"),
+        ({"host": "0.0.0.0"}, {}, "lost"),
+        ({"address": "192.0.2.7", "read_access": "open"}, {}, DETAILED),
+        (TOKENS, {}, "lost"),
+        (TOKENS, {"Authorization": "Bearer wrong"}, "lost"),
+        (TOKENS, {"Authorization": "Bearer secret"}, DETAILED),
+    ],
+)
+async def test_probes_show_details_only_to_clients_that_may_read(
+    configure: Configure, node: FakeHandle, node_settings: dict, headers: dict, shown: str
+) -> None:
+    node.interface.set_overview(reasons=(DETAILED,))
+    node.interface.ready, node.reasons = False, (DETAILED,)
+    client = configure(**node_settings)
+    client.headers.update(headers)
+    assert (await client.get("/gossip/health")).json()["health"]["reasons"] == [shown]
+    assert (await client.get("/readyz")).json()["reasons"] == [shown]
+    assert (await client.options("/gossip/health")).status_code == 204
+
+
+@pytest.mark.parametrize(
+    ("closing", "status"),
+    [({"read_access": "token", **TOKENS}, 401), ({"local_http": True, "read_access": "open"}, 403)],
+)
+async def test_explicit_access_setting_closes_health_report(
+    configure: Configure, node: FakeHandle, closing: dict, status: int
+) -> None:
+    node.interface.ready, node.reasons = False, (DETAILED,)
+    client = configure(address="192.0.2.7", **closing)
+    assert (await client.get("/gossip/health")).status_code == status
+    assert (await client.get("/readyz")).json()["reasons"] == ["lost"]
+
+
+async def test_stranger_is_not_told_why_health_is_unknown(configure: Configure) -> None:
+    local = await configure().get("/gossip/health")
+    remote = await configure(address="192.0.2.7").get("/gossip/health")
+    assert local.status_code == remote.status_code == 503
+    assert remote.json()["message"] == "The node is unavailable" != local.json()["message"]

@@ -46,6 +46,7 @@ async def test_host_header_with_a_configured_host_name_is_accepted(
         public_url="https://node.example",
         gossip_public_url="wss://gossip.example/ws",
         extra_hosts=("extra.example", ".wild.example", "gossip_node-1"),
+        read_access="open",
     )
     assert (await get(client, host)).status_code == 200
 
@@ -74,7 +75,7 @@ async def test_a_request_with_two_host_headers_is_refused(fake: FakeNode) -> Non
 
 async def test_a_request_without_a_host_header_is_accepted(fake: FakeNode) -> None:
     """Health checks may omit `Host`. Allowing that is safe, as browsers always send it."""
-    request = scope("GET", b"/gossip/stats", http_version="1.0")
+    request = scope("GET", b"/gossip/health", http_version="1.0")
     request["headers"].clear()
     assert (await ask(ApiHandler(), request)).status == 200
 

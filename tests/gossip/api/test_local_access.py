@@ -31,6 +31,14 @@ async def test_local_client_may_write_without_token_even_if_node_listens_on_all_
     assert (await guarded.put("/gossip/data/k", json=1)).status_code == 401
 
 
+async def test_open_reads_stay_closed_to_proxy_that_passes_host(
+    configure: Configure, fake: FakeNode
+) -> None:
+    client = configure(local_http=True, read_access="open", host="0.0.0.0", in_site_server=True)
+    assert (await client.get("/gossip/data")).status_code == 200
+    assert (await client.get("/gossip/data", headers={"Host": "192.0.2.1"})).status_code == 403
+
+
 @pytest.mark.slow
 def test_local_access_mode_blocks_proxied_requests_except_probes(tmp_path: Path) -> None:
     closed = ("/", "/admin/login/", "/static/gossip/icon.svg", "/metrics", "/gossip/data")
@@ -53,7 +61,6 @@ def test_local_access_mode_with_cluster_keys_has_no_startup_warnings(tmp_path: P
 @pytest.mark.parametrize(
     ("change", "warned"),
     [
-        ({"GOSSIP_HTTP_ACCESS": "open"}, "other machines can still read all data"),
         ({"GOSSIP_PUBLIC_URL": ""}, "GOSSIP_PUBLIC_URL isn't set and defaults to localhost"),
         ({"GOSSIP_PUBLIC_URL": "ws://localhost:3001/ws"}, "GOSSIP_PUBLIC_URL points to localhost"),
         (
@@ -62,7 +69,7 @@ def test_local_access_mode_with_cluster_keys_has_no_startup_warnings(tmp_path: P
         ),
     ],
 )
-def test_startup_warns_if_http_access_is_open_or_public_url_is_wrong(
+def test_startup_warns_if_public_url_is_wrong(
     tmp_path: Path, change: dict[str, str], warned: str
 ) -> None:
     assert any(warned in warning for warning in load(SAFE | change, tmp_path).warnings)

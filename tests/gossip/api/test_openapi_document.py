@@ -60,7 +60,7 @@ async def test_openapi_document_is_served_at_api_schema(client: httpx.AsyncClien
 async def test_openapi_server_url_includes_path_prefix(
     configure: Configure, fake: FakeNode
 ) -> None:
-    client = configure(public_url="https://node.example/node1")
+    client = configure(public_url="https://node.example/node1", read_access="open")
     assert (await client.get("/api/schema")).json()["servers"] == [{"url": "/node1"}]
 
 

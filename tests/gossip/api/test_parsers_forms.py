@@ -23,7 +23,9 @@ async def post(client: httpx.AsyncClient, body: str | bytes, **headers: str) -> 
 
 
 async def data(client: httpx.AsyncClient) -> object:
-    return (await client.get("/gossip/data")).json()["data"]
+    return (await client.get("/gossip/data", headers={"Authorization": "Bearer reader"})).json()[
+        "data"
+    ]
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,6 @@ from structlog.testing import capture_logs
 from gossip import services
 from gossip.api import scopes
 from gossip.api.handler import ApiHandler
-from gossip.conf import load
 from gossip.conf.tokens import TokensFile, tokens_file
 from gossip.core.errors import ConfigurationError
 from gossip.core.replica.entries import Entry
@@ -213,11 +212,6 @@ async def test_write_gets_503_if_tokens_file_is_missing(
 ) -> None:
     client = configure(tokens_file=tmp_path / "missing")
     assert (await client.put("/gossip/data/k", json=1)).status_code == 503
-
-
-def test_configuring_tokens_file_warns_if_reads_need_no_token(tmp_path: Path) -> None:
-    [warning] = load({"GOSSIP_TOKENS_FILE": "tokens"}, tmp_path).warnings
-    assert "GOSSIP_READ_ACCESS=token" in warning
 
 
 @pytest.mark.full

@@ -70,10 +70,13 @@ def operator(tmp_path: Path) -> Operator:
     return Operator(tmp_path)
 
 
-def test_every_node_may_join_if_no_keys_file_or_members_file_is_configured(
-    operator: Operator,
-) -> None:
+def test_only_local_nodes_may_join_unless_admission_is_turned_off(operator: Operator) -> None:
+    assert operator.rules() == Rules(cluster="eu", local_only=True)
+    assert operator.concerns() == []
+    operator.variables["GOSSIP_ADMISSION"] = "off"
     assert operator.rules() == Rules(cluster="eu")
+    [line] = operator.concerns()
+    assert line.startswith("GOSSIP_ADMISSION=off: anyone who can reach this node can join")
 
 
 def test_keys_and_members_files_define_admission_rules(operator: Operator) -> None:
@@ -352,23 +355,6 @@ def test_network_reachable_node_warns_if_peers_can_join_without_authentication(
     operator.variables |= {"HOST": "0.0.0.0", "GOSSIP_ADMISSION": "accept"}
     [line] = operator.concerns()
     assert line.startswith("GOSSIP_ADMISSION=accept: anyone who can reach this node can join")
-
-
-@pytest.mark.parametrize("name", ["GOSSIP_API_TOKENS", "GOSSIP_READ_TOKENS", "GOSSIP_TOKENS_FILE"])
-def test_node_with_api_tokens_warns_if_peers_can_join_without_authentication(
-    operator: Operator, name: str
-) -> None:
-    operator.variables["HOST"] = "127.0.0.1"
-    assert operator.concerns() == []
-    operator.variables[name] = "t" * 32
-    [line] = operator.concerns()
-    assert line.startswith("GOSSIP_ADMISSION=off: any program on this machine can join")
-    operator.writes_keys(OLD)
-    operator.keys.chmod(0o600)
-    assert operator.concerns() == []
-    operator.variables["GOSSIP_ADMISSION"] = "accept"
-    [line] = operator.concerns()
-    assert "without a token" in line
 
 
 def test_members_file_without_own_node_causes_warning(operator: Operator) -> None:

@@ -1,6 +1,5 @@
 """Tests for parsing and validating each of the node's environment variables."""
 
-from dataclasses import replace
 from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
@@ -568,10 +567,7 @@ def test_api_tokens_are_parsed_as_comma_separated_list() -> None:
     assert node.warnings == ()
 
 
-def test_reads_need_token_only_if_required_by_read_access_setting() -> None:
-    tokens = "0123456789abcdef"
-    assert not settings(GOSSIP_API_TOKENS=tokens).reads_need_token
-    assert settings(GOSSIP_API_TOKENS=tokens, GOSSIP_READ_ACCESS="token").reads_need_token
+def test_read_access_token_is_refused_without_tokens() -> None:
     assert refusal(GOSSIP_READ_ACCESS="token") == (
         "GOSSIP_READ_ACCESS='token' would reject every HTTP read, because the node has no tokens."
         " Set GOSSIP_API_TOKENS, GOSSIP_READ_TOKENS or GOSSIP_TOKENS_FILE too."
@@ -697,8 +693,11 @@ def test_invalid_allowed_host_is_rejected(text: str) -> None:
     assert "GOSSIP_ALLOWED_HOSTS=" in refusal(GOSSIP_ALLOWED_HOSTS=text)
 
 
+LOCAL = {"HOST": "0.0.0.0", "GOSSIP_HTTP_ACCESS": "local"}
+
+
 @pytest.mark.parametrize(
-    ("environ", "bound"),
+    ("environ", "trusts"),
     [
         ({}, True),
         ({"HOST": "localhost"}, True),
@@ -708,19 +707,29 @@ def test_invalid_allowed_host_is_rejected(text: str) -> None:
         ({"HOST": "node.example"}, False),
         ({"PUBLIC_URL": "https://node.example"}, False),
         ({"GOSSIP_PUBLIC_URL": "wss://node.example/ws"}, False),
+        ({"GOSSIP_READ_TOKENS": "t" * 32}, False),
+        (LOCAL, True),
+        (LOCAL | {"GOSSIP_PUBLIC_URL": "ws://10.0.0.1:3001/ws"}, True),
+        (LOCAL | {"PORT": "80", "PUBLIC_URL": "http://node.example"}, True),
+        (LOCAL | {"GOSSIP_TLS_CERT_FILE": "c", "PUBLIC_URL": "https://node.example:3001"}, True),
+        # Something else must forward these URLs to the node.
+        (LOCAL | {"GOSSIP_PUBLIC_URL": "ws://10.0.0.1:13001/ws"}, False),
+        (LOCAL | {"PUBLIC_URL": "https://node.example:3001"}, False),
+        (LOCAL | {"HOST": "127.0.0.1", "PUBLIC_URL": "http://node.example:3001"}, False),
     ],
 )
-def test_node_counts_as_local_if_bind_address_and_public_urls_are_all_loopback(
-    environ: dict[str, str], bound: bool
+def test_node_trusts_own_machine_only_without_tokens_and_proxy(
+    environ: dict[str, str], trusts: bool
 ) -> None:
-    assert load(environ, CWD).bound_to_loopback is bound
+    assert load(environ, CWD).trusts_this_machine is trusts
 
 
 @pytest.mark.parametrize(
     ("environ", "admits"),
     [
         ({}, False),
-        ({"HOST": "0.0.0.0"}, True),
+        ({"HOST": "0.0.0.0"}, False),
+        ({"GOSSIP_ADMISSION": "off"}, True),
         ({"HOST": "0.0.0.0", "GOSSIP_CLUSTER_KEYS_FILE": "k"}, False),
         (
             {"HOST": "0.0.0.0", "GOSSIP_CLUSTER_KEYS_FILE": "k", "GOSSIP_ADMISSION": "accept"},
@@ -728,16 +737,10 @@ def test_node_counts_as_local_if_bind_address_and_public_urls_are_all_loopback(
         ),
     ],
 )
-def test_network_reachable_node_accepts_any_peer_unless_authentication_is_required(
+def test_node_admits_strangers_only_if_admission_is_off_or_accept(
     environ: dict[str, str], admits: bool
 ) -> None:
     assert load(environ, CWD).admits_strangers is admits
-
-
-def test_node_in_third_party_asgi_server_is_not_assumed_to_listen_on_loopback() -> None:
-    """The node doesn't know the server's bind address unless the `HOST` variable is set."""
-    assert not replace(settings(), binds_itself=False).bound_to_loopback
-    assert replace(settings(HOST="127.0.0.1"), binds_itself=False).bound_to_loopback
 
 
 def test_network_reachable_node_warns_if_it_advertises_localhost_urls() -> None:
@@ -746,12 +749,6 @@ def test_network_reachable_node_warns_if_it_advertises_localhost_urls() -> None:
     assert names == ["GOSSIP_PUBLIC_URL", "PUBLIC_URL"]
     exposed |= {"PUBLIC_URL": "http://n", "GOSSIP_PUBLIC_URL": "none"}
     assert settings(**exposed).warnings == ()
-
-
-@pytest.mark.parametrize("exposed", [{"HOST": "0.0.0.0"}, {"PUBLIC_URL": "http://node.example"}])
-def test_network_reachable_node_warns_if_it_has_no_api_tokens(exposed: dict[str, str]) -> None:
-    warnings = settings(**exposed).warnings
-    assert [warning for warning in warnings if "writes are rejected" in warning]
 
 
 def test_unknown_variable_warning_suggests_similar_name() -> None:
@@ -818,10 +815,8 @@ def test_help_lists_every_variable_once() -> None:
 
 def test_misconfigured_read_tokens_cause_warning_or_error() -> None:
     token = "0123456789abcdef"
-    [warning] = settings(GOSSIP_READ_TOKENS=token, GOSSIP_READ_ACCESS="token").warnings
+    [warning] = settings(GOSSIP_READ_TOKENS=token).warnings
     assert "writes are rejected" in warning
-    warning, _ = settings(GOSSIP_READ_TOKENS=token).warnings
-    assert "doesn't restrict reads" in warning
     with pytest.raises(ConfigurationError, match="shares a token") as refused:
         settings(GOSSIP_READ_TOKENS=token, GOSSIP_API_TOKENS=token)
     assert token not in str(refused.value)
@@ -831,11 +826,6 @@ def test_misconfigured_read_tokens_cause_warning_or_error() -> None:
 def test_example_token_causes_warning(token: str) -> None:
     [warning] = settings(GOSSIP_API_TOKENS=f"0123456789abcdef,{token}").warnings
     assert warning.startswith("GOSSIP_API_TOKENS contains a publicly known example token")
-
-
-def test_local_http_access_with_public_url_causes_warning_about_proxy_header() -> None:
-    [warning] = settings(GOSSIP_HTTP_ACCESS="local", PUBLIC_URL="https://node.example").warnings
-    assert "X-Forwarded-For" in warning
 
 
 @pytest.mark.parametrize("name", [each.name for each in VARIABLES if each.unit == "ms"])

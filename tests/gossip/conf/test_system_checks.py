@@ -47,7 +47,7 @@ def test_settings_warnings_are_reported_as_system_check_warnings(settings: Setti
     ("variables", "expected"),
     [
         ({}, []),
-        ({"HOST": "0.0.0.0"}, ["gossip.W004"]),
+        ({"GOSSIP_ADMISSION": "off"}, ["gossip.W004"]),
         ({"HOST": "0.0.0.0", "GOSSIP_MEMBERS_FILE": "members"}, []),
     ],
 )

@@ -455,9 +455,14 @@ async def test_overview_counts_members_and_encrypted_connections(
         ({"bootstrap_peers": ("ws://b/ws",), "found_after": None}, "waits for its bootstrap"),
         ({"local_http": True}, "Who can read anyone on this machine"),
         ({"local_http": True}, "Who can write anyone on this machine"),
-        ({"public_url": "https://b.example"}, "Who can write nobody"),
+        ({}, "Who can join nodes on this machine"),
+        ({"public_url": "https://b.example", "read_access": "open"}, "Who can write nobody"),
         (
             {"api_tokens": frozenset({"a-secret"})},
+            "Who can join nobody, without a cluster key Who can read anyone with a token",
+        ),
+        (
+            {"api_tokens": frozenset({"a-secret"}), "read_access": "open"},
             "Who can read anyone who can connect Who can write anyone with a token",
         ),
         (
@@ -472,7 +477,9 @@ async def test_overview_shows_settings_without_revealing_tokens(
     changes: dict[str, object],
     said: str,
 ) -> None:
-    text = await page(configure(**changes))
+    client = configure(**changes)
+    client.headers["Authorization"] = "Bearer a-secret"
+    text = await page(client)
     assert said in plain(text)
     assert "a-secret" not in text
 

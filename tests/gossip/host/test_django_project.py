@@ -93,7 +93,7 @@ def test_invalid_environment_variable_without_gossip_prefix_is_ignored_but_not_u
     configure(plain)
     environment.setenv(name, text)
     configure(settings)
-    assert replace(plain.GOSSIP, ignored=(name,)) == settings.GOSSIP
+    assert replace(plain.GOSSIP, ignored=(name,), knows_host=name != "HOST") == settings.GOSSIP
     assert os.environ[name] == text
 
 
@@ -117,7 +117,7 @@ def test_invalid_host_variable_does_not_make_node_assume_it_listens_on_loopback(
     environment.setattr("sys.argv", ["manage.py", "rungossip"])
     settings = project(GOSSIP=given)
     configure(settings)
-    assert settings.GOSSIP.bound_to_loopback is loopback
+    assert settings.GOSSIP.trusts_this_machine is loopback
 
 
 @pytest.mark.parametrize(("typed", "port"), [("8001", 8001), ("0", 8000)])
@@ -181,7 +181,7 @@ def test_node_setting_outside_gossip_dict_causes_warning() -> None:
     ("command", "loopback"),
     [("runserver", True), ("rungossip", True), ("anything", False)],
 )
-def test_node_assumes_it_listens_on_loopback_only_under_runserver_and_rungossip(
+def test_site_trusts_own_machine_only_under_runserver_and_rungossip(
     environment: pytest.MonkeyPatch, command: str, loopback: bool
 ) -> None:
     """Other servers may be behind a local proxy, which makes every client look local."""
@@ -189,7 +189,7 @@ def test_node_assumes_it_listens_on_loopback_only_under_runserver_and_rungossip(
     environment.setattr("sys.argv", ["manage.py", command])
     settings = project()
     configure(settings)
-    assert settings.GOSSIP.bound_to_loopback is loopback
+    assert settings.GOSSIP.trusts_this_machine is loopback
 
 
 def test_overriding_gossip_setting_in_test_rebuilds_node_settings(settings: Any) -> None:

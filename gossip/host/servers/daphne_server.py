@@ -106,9 +106,10 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
     def listen_success(self, port: Any) -> None:
         """Stop the server if other machines can reach this socket although `HOST` says they can't.
 
-        With such a `HOST`, the node wouldn't warn that anyone can join it. We ask the socket for
-        its address, because the command line doesn't show the address of `--fd` or of every `-e`.
-        Daphne calls this method before it accepts any connections.
+        With such a `HOST`, the node would trust every caller that looks local, as the visitors of a
+        container's forwarded port can. We ask the socket for its address, because the command line
+        doesn't show the address of `--fd` or of every `-e`. Daphne calls this method before it
+        accepts any connections.
         """
         super().listen_success(port)
         address = _bound_address(port)

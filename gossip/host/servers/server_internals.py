@@ -48,7 +48,7 @@ DAPHNE: Final = {
         uses="server_class parser host port unix_socket file_descriptor socket_strings"
     ),
     "daphne.server:Server": Needs(
-        has="create_application handle_reply listen_error listen_success stop",
+        has="create_application handle_reply listen_error listen_success log_action stop",
         uses="handle_reply handle_exception ready_callable http_factory ws_factory"
         " websocket_max_message_size websocket_max_frame_size websocket_timeout"
         " listen_success proxy_forwarded_address_header",

@@ -16,6 +16,8 @@ RUN python -m compileall -q gossip gossipnode \
 
 # Use numeric IDs, because Kubernetes can't verify `runAsNonRoot` for a user name.
 USER 10001:10001
+# With this HOST, the node doesn't start without a cluster key, and HTTP clients need a token. See
+# docs/operating/containers.md.
 ENV PYTHONDONTWRITEBYTECODE=1 HOST=0.0.0.0 PORT=3001 GOSSIP_DATA_DIR=/data
 # The data directory. It contains the node's private key and, unless DATABASE_URL is set, its
 # database.

@@ -40,12 +40,15 @@ x-node: &node
     GOSSIP_REDIS_URL: redis://redis:6379/0
     PUBLIC_URL: https://node.example
     GOSSIP_PUBLIC_URL: wss://node.example/ws
+    # Prometheus scrapes the web containers by name, from the same Docker network.
+    GOSSIP_ALLOWED_HOSTS: web-1,web-2
     GOSSIP_CLUSTER_KEYS_FILE: /etc/gossipnode/cluster.keys
     # Set this to `accept` while some nodes don't have a cluster key yet. See
     # docs/operating/cluster-keys.md.
     GOSSIP_ADMISSION: ${GOSSIP_ADMISSION:-require}
     GOSSIP_API_TOKENS: ${GOSSIP_API_TOKENS:?set it in .env beside this file}
     GOSSIP_READ_ACCESS: ${GOSSIP_READ_ACCESS:-}
+    # Tokens for read-only clients, such as Prometheus.
     GOSSIP_READ_TOKENS: ${GOSSIP_READ_TOKENS:-}
     GOSSIP_BOOTSTRAP_PEERS: ${GOSSIP_BOOTSTRAP_PEERS:-}
   depends_on:

@@ -137,13 +137,19 @@ spec:
               value: /data/node
             - name: GOSSIP_CLUSTER_KEYS_FILE
               value: /etc/gossipnode/cluster.keys
-            # Clients need one of these tokens to write. Don't use GOSSIP_HTTP_ACCESS=local instead,
-            # because it would reject every client that connects through the Service.
+            # Clients need one of these tokens to read and write. The probes need none.
             - name: GOSSIP_API_TOKENS
               valueFrom:
                 secretKeyRef:
                   name: gossip
                   key: tokens
+            # Tokens for read-only clients, such as Prometheus.
+            - name: GOSSIP_READ_TOKENS
+              valueFrom:
+                secretKeyRef:
+                  name: gossip
+                  key: read-tokens
+                  optional: true
             # Keep serving for five seconds after SIGTERM, because Kubernetes takes a moment to stop
             # sending requests to the pod.
             - name: GOSSIP_DRAIN_TIME

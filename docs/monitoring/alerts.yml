@@ -108,7 +108,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Anyone who can reach {{ $labels.instance }} can join the cluster"
-          action: Give all nodes a cluster key (see docs/operating/cluster-keys.md), or allow access to the port only from a trusted network.
+          action: Give all nodes a cluster key, and then remove GOSSIP_ADMISSION (see docs/operating/cluster-keys.md). Until then, allow access to the port only from a trusted network.
 
       - alert: GossipTrouble
         expr: gossip_health_reason{kind!~"catching-up|clock|damaged|journal|lost|offline|quota|standby|starting|stopping"} == 1

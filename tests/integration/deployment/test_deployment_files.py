@@ -15,10 +15,18 @@ import pytest
 
 from gossip.conf.variables import VARIABLES
 from tests.integration.deployment.admin_login import log_in
+from tests.integration.deployment.strangers import assert_cannot_join, assert_serves_only_probes
 from tests.support.child_process import ROOT, run_python
+from tests.support.clients.node_client import Client, dialed
 from tests.support.clients.tls_client import TlsClient, dialed_by_tls
 from tests.support.network.closed_port import CLOSED
+from tests.support.network.network_namespace import (
+    add_switch,
+    in_own_network,
+    skip_without_own_network,
+)
 from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import with_key
 from tests.support.nodes.multi_process_node import ScaledNode
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.servers.certificate import certified
@@ -36,17 +44,23 @@ OTHERS = {
 """Uppercase names in the deployment files that aren't settings of a node."""
 
 
+def node_env(directory: Path) -> dict[str, str]:
+    """Return the settings in node.env, with a cluster key file in this directory."""
+    shipped = dict(re.findall(r"^(\w+)='(.*)'$", (FILES / "node.env").read_text(), re.MULTILINE))
+    key = with_key(directory)
+    assert key.keys() <= shipped.keys()
+    return shipped | key
+
+
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ScaledNode]:
-    settings = {
-        "PUBLIC_URL": f"https://{NAME}",
-        "GOSSIP_PUBLIC_URL": f"wss://{NAME}/ws",
+    directory = tmp_path_factory.mktemp("deployment")
+    settings = node_env(directory) | {
         "GOSSIP_API_TOKENS": TOKEN,
         "DJANGO_SUPERUSER_USERNAME": "admin",
         "DJANGO_SUPERUSER_PASSWORD": "of-the-admin",
     }
-    directory = tmp_path_factory.mktemp("deployment") / "node"
-    with ScaledNode(directory, web=2, workers=1, settings=settings) as node:
+    with ScaledNode(directory / "node", web=2, workers=1, settings=settings) as node:
         yield node
 
 
@@ -94,11 +108,75 @@ def test_nginx_redirects_http_to_https(proxy: Nginx) -> None:
     connection.close()
 
 
+def assert_closed(proxy: Nginx, port: int, refusal: int = 401) -> None:
+    """Assert that a node is closed to strangers, both through nginx and on its own port."""
+    assert_serves_only_probes(TlsClient(proxy).request, refusal)
+    assert_serves_only_probes(Client(port).request, refusal)
+    assert Client(port).get("/metrics").status == refusal
+    for connection in dialed_by_tls(proxy, "/ws", "stranger"), dialed(port):
+        with connection as peer:
+            assert_cannot_join(peer)
+
+
 @pytest.mark.full
-def test_peer_joins_through_nginx_but_cannot_announce_loopback_address(
-    proxy: Nginx, client: TlsClient
+def test_split_node_is_closed_to_strangers(node: ScaledNode, proxy: Nginx) -> None:
+    assert_closed(proxy, node.web[0].port)
+    metrics = node.web[0].client.request("GET", "/metrics", Authorization=f"Bearer {TOKEN}")
+    assert b"gossip_ready 1.0" in metrics.body
+
+
+@pytest.mark.parametrize(("token", "refusal"), [("", 403), (TOKEN, 401)])
+@pytest.mark.full
+def test_single_process_is_closed_to_strangers_before_and_after_token_is_set(
+    tmp_path: Path, token: str, refusal: int
 ) -> None:
-    with Trap() as trap:
+    settings = node_env(tmp_path) | {"GOSSIP_API_TOKENS": token}
+    with (
+        NodeProcess(free_port(), tmp_path / "node", settings=settings) as node,
+        nginx([node.port]) as proxy,
+    ):
+        assert_closed(proxy, node.port, refusal)
+
+
+@pytest.mark.full
+def test_peer_with_cluster_key_joins_through_nginx(tmp_path: Path) -> None:
+    skip_without_own_network()
+    # The peer couldn't resolve the name in nginx's certificate, so it connects without TLS, to an
+    # address in the test's own network. A node behind a proxy may not announce a loopback address.
+    address = "10.0.0.1"
+
+    def without_tls(text: str) -> str:
+        return text.replace(" ssl;", ";").replace("listen 127.0.0.1", f"listen {address}")
+
+    def run() -> None:
+        add_switch(address)
+        shared = node_env(tmp_path) | {"GOSSIP_API_TOKENS": TOKEN}
+        node, peer = (NodeProcess(free_port(), tmp_path / name, settings=shared) for name in "ab")
+        for process in node, peer:
+            # The preloaded process that tests usually fork from is in another network namespace.
+            process.warm, process.migrates, process.client.token = False, True, TOKEN
+        with nginx([node.port], without_tls) as proxy:
+            url = node.settings["GOSSIP_PUBLIC_URL"] = f"ws://{address}:{proxy.port}/ws"
+            peer.settings |= {"GOSSIP_PUBLIC_URL": "none", "GOSSIP_BOOTSTRAP_PEERS": url}
+            with node:
+                node.client.set("k", 1)
+                with peer:
+                    assert peer.client.data() == {"k": 1}
+
+    in_own_network(run)
+
+
+@pytest.mark.full
+def test_keyless_peer_behind_nginx_cannot_announce_loopback_address(tmp_path: Path) -> None:
+    # The fake peer has no cluster key, so admit it as a TypeScript node would be admitted.
+    settings = node_env(tmp_path) | {"GOSSIP_API_TOKENS": TOKEN, "GOSSIP_ADMISSION": "off"}
+    del settings["GOSSIP_CLUSTER_KEYS_FILE"]
+    with (
+        ScaledNode(tmp_path / "node", web=1, workers=1, settings=settings) as node,
+        nginx([node.web[0].port]) as proxy,
+        Trap() as trap,
+    ):
+        client = TlsClient(proxy, TOKEN)
         with dialed_by_tls(proxy, "/ws", "peer-by-proxy") as peer:
             # The node must ignore this address, because only a peer on the same machine may
             # announce a loopback address.
@@ -154,7 +232,7 @@ def test_docker_health_check_succeeds_and_ignores_proxy_variables(
     tmp_path: Path, tls: bool
 ) -> None:
     certificate = str(certified(NAME, tmp_path)) if tls else ""
-    settings = {"GOSSIP_TLS_CERT_FILE": certificate}
+    settings = {"GOSSIP_TLS_CERT_FILE": certificate, "GOSSIP_API_TOKENS": TOKEN}
     node = NodeProcess(free_port(), tmp_path / "node", settings=settings)
     with ExitStack() as ending, Trap() as trap:
         node.start()

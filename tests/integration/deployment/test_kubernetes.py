@@ -7,12 +7,15 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from websockets.sync.client import connect
 
 from gossip.conf.cluster_key import new_key, write_key
 from gossip.conf.loading import load
 from gossip.core.members.admission_rules import Admission
 from gossip.host.runner import STOP_TIMEOUT
+from tests.integration.deployment.strangers import assert_cannot_join, assert_serves_only_probes
 from tests.support import system
+from tests.support.clients.node_client import Peer
 from tests.support.network.network_namespace import in_own_network, skip_without_own_network
 from tests.support.servers.dns_server import available
 from tests.support.servers.kubernetes import (
@@ -32,13 +35,14 @@ from tests.support.servers.kubernetes import (
 from tests.support.waiting import eventually
 
 TOKEN = "a-token-of-the-test"
+READ_TOKEN = "a-token-of-prometheus"
+AS_READER = {"Authorization": f"Bearer {READ_TOKEN}"}
 SETTINGS = load(environment("gossip-1", {"tokens": TOKEN}), Path("/app"))
 
 
-def test_pod_settings_require_cluster_key_and_warn_only_about_unauthenticated_reads() -> None:
+def test_pod_settings_require_cluster_key_and_cause_no_warnings() -> None:
     assert SETTINGS.admission is Admission.REQUIRE
-    [warning] = SETTINGS.warnings
-    assert "GOSSIP_READ_ACCESS=token" in warning
+    assert not SETTINGS.warnings
     assert SETTINGS.drain_time / 1000 + STOP_TIMEOUT < POD["terminationGracePeriodSeconds"]
 
 
@@ -78,7 +82,11 @@ class Story:
     """The steps in the life of a simulated cluster. `written` records every acknowledged write."""
 
     def __init__(self, directory: Path) -> None:
-        self.secret = {"tokens": TOKEN, "cluster.keys": f"{write_key(new_key())}\n"}
+        self.secret = {
+            "tokens": TOKEN,
+            "read-tokens": READ_TOKEN,
+            "cluster.keys": f"{write_key(new_key())}\n",
+        }
         self.cluster = Kubernetes(directory, self.secret)
         self.pods = self.cluster.pods
         self.written: dict[str, int] = {}
@@ -93,18 +101,35 @@ class Story:
             self.written[f"k{number}"] = number
 
     def has_everything(self, pod: Pod) -> bool:
-        return bool(pod.request("GET", "/gossip/data").json.get("data") == self.written)
+        return bool(
+            pod.request("GET", "/gossip/data", **AS_READER).json.get("data") == self.written
+        )
 
     def wait_whole(self) -> None:
         def is_whole(pod: Pod) -> bool:
-            health = pod.request("GET", "/gossip/health").json["health"]
+            health = pod.request("GET", "/gossip/health", **AS_READER).json["health"]
             assert (health["status"], health["peers"]["active"]) == ("healthy", 2), health
             return self.has_everything(pod)
 
         eventually(lambda: all(map(is_whole, self.pods)))
 
     def ids(self) -> list[str]:
-        return [pod.request("GET", "/gossip/peers").json["peers"][0]["nodeId"] for pod in self.pods]
+        answers = [pod.request("GET", "/gossip/peers", **AS_READER) for pod in self.pods]
+        return [answer.json["peers"][0]["nodeId"] for answer in answers]
+
+    def check_access(self) -> None:
+        """Check that Prometheus can scrape each pod, and that other pods have only the probes."""
+        targets = self.pods[0].request("GET", "/gossip/peers?format=prometheus", **AS_READER).json
+        hosts = sorted(host for group in targets for host in group["targets"])
+        for pod, host in zip(self.pods, hosts, strict=True):
+            assert (
+                b"gossip_ready 1.0" in pod.request("GET", "/metrics", Host=host, **AS_READER).body
+            )
+            assert pod.request("PUT", "/gossip/data/k", b"1", **AS_READER).status == 403
+            assert pod.request("GET", "/metrics").status == 401
+            assert_serves_only_probes(pod.request)
+            with connect(f"ws://{pod.address}:{PORT}/ws", proxy=None) as connection:
+                assert_cannot_join(Peer(connection, "stranger"))
 
     def delete(self, pod: Pod) -> None:
         """Stop a pod while writing. The Service stops routing to the pod only after SIGTERM."""
@@ -182,6 +207,7 @@ def test_startup_and_rolling_update_fail_no_writes_and_lose_none(tmp_path: Path)
     def run_story() -> None:
         with story.cluster.running():
             story.start()
+            story.check_access()
             story.update()
             story.replace_a_volume()
             story.add_a_key()

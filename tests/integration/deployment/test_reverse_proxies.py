@@ -47,11 +47,14 @@ def node(
         "GOSSIP_PUBLIC_URL": f"wss://{NAME}/node1/ws",
         "GOSSIP_ALLOWED_HOSTS": SECOND,
         "GOSSIP_API_TOKENS": TOKEN,
+        # The fake peer that joins through the proxy has no cluster key.
+        "GOSSIP_ADMISSION": "off",
         "DJANGO_SUPERUSER_USERNAME": "admin",
         "DJANGO_SUPERUSER_PASSWORD": "of-the-admin",
     }
     directory = tmp_path_factory.mktemp("proxies") / "node"
     with NodeProcess(free_port(), directory, launch=request.param, settings=settings) as node:
+        node.client.token = TOKEN
         yield node
 
 
@@ -70,7 +73,7 @@ def client(proxy: Nginx) -> TlsClient:
 
 
 def test_all_page_links_work_under_path_prefix(node: NodeProcess, client: TlsClient) -> None:
-    node.client.request("PUT", "/gossip/data/a%20b", b"1", Authorization=f"Bearer {TOKEN}")
+    node.client.request("PUT", "/gossip/data/a%20b", b"1")
     for page in ("/node1/", "/node1/api/docs", "/node1/admin/login/"):
         text = client.get(page).body.decode()
         links = set(re.findall(r'(?:href|src)="(/[^"#]*)"', text))
@@ -304,7 +307,7 @@ def impatient(text: str) -> str:
 def test_consul_blocking_query_is_exempt_from_default_proxy_read_timeout(node: NodeProcess) -> None:
     index = node.client.get("/v1/kv/quiet").headers["X-Consul-Index"]
     with nginx([node.port], impatient) as proxy:
-        answer = TlsClient(proxy).get(f"/node1/v1/kv/quiet?index={index}&wait=2s")
+        answer = TlsClient(proxy, TOKEN).get(f"/node1/v1/kv/quiet?index={index}&wait=2s")
     assert (answer.status, answer.headers.get("X-Consul-Index")) == (404, index)
 
 
@@ -364,7 +367,13 @@ def test_metrics_and_status_page_accept_ip_address_as_host(node: NodeProcess, ho
     assert node.client.request("GET", "/", Host=host).status == 200
 
 
-@pytest.mark.parametrize("line", [b"OPTIONS / HTTP/1.0", b"GET /metrics HTTP/1.0"])
+def test_scraper_needs_no_host_header(node: NodeProcess) -> None:
+    with socket.create_connection(("127.0.0.1", node.port), timeout=15) as scraper:
+        scraper.sendall(f"GET /metrics HTTP/1.0\r\nAuthorization: Bearer {TOKEN}\r\n\r\n".encode())
+        assert re.match(rb"HTTP/1.\d 200 ", scraper.recv(65_536))
+
+
+@pytest.mark.parametrize("line", [b"OPTIONS / HTTP/1.0", b"GET /readyz HTTP/1.0"])
 def test_a_health_check_needs_no_host_header(node: NodeProcess, line: bytes) -> None:
     with socket.create_connection(("127.0.0.1", node.port), timeout=15) as probe:
         probe.sendall(line + b"\r\n\r\n")

@@ -66,7 +66,9 @@ def environment(pod: str, secret: Mapping[str, str]) -> dict[str, str]:
         match variable:
             case {"valueFrom": {"fieldRef": {"fieldPath": path}}}:
                 value = fields[path]
-            case {"valueFrom": {"secretKeyRef": {"name": "gossip", "key": key}}}:
+            case {"valueFrom": {"secretKeyRef": {"name": "gossip", "key": key, **options}}}:
+                if options.get("optional") and key not in secret:
+                    continue
                 value = secret[key]
             case _:
                 value = re.sub(r"\$\((\w+)\)", lambda name: own[name[1]], variable["value"])

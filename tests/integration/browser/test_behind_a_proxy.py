@@ -45,6 +45,8 @@ def node(
     proxy: Nginx, port: int, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[NodeProcess]:
     settings = SUPERUSER | {"PUBLIC_URL": f"http://localhost:{proxy.port}/node1"}
+    # Requests through a proxy aren't local, and these tests aren't about logging in with a token.
+    settings["GOSSIP_READ_ACCESS"] = "open"
     data_dir = tmp_path_factory.mktemp("below") / "node"
     with NodeProcess(port, data_dir, settings=settings) as node:
         yield node

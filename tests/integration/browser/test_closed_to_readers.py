@@ -16,7 +16,7 @@ TOKEN = "a-token-of-the-test"
 
 @pytest.fixture(scope="module")
 def node(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
-    settings = {"GOSSIP_API_TOKENS": TOKEN, "GOSSIP_READ_ACCESS": "token"}
+    settings = {"GOSSIP_API_TOKENS": TOKEN}
     data_dir = tmp_path_factory.mktemp("closed") / "node"
     with NodeProcess(free_port(), data_dir, settings=settings) as node:
         yield node

@@ -14,6 +14,8 @@ from tests.support.system import program
 
 pytestmark = pytest.mark.full
 
+TOKEN = "a-token-of-the-test"
+
 
 def test_documented_daphne_and_worker_setup_serves_writes_and_admin(
     manual_shell: CheckoutShell,
@@ -39,7 +41,11 @@ def test_worker_info_example_shows_active_worker_of_node_with_redis(
         r"```shell\n(curl .*gossip_worker_info.*)\n```\n\n```text\n(.*)\n```",
         text_of("docs/operating/processes.md"),
     )
-    with ScaledNode(manual_shell.directory / "scaled", web=1, workers=2) as scaled:
+    settings = {"GOSSIP_API_TOKENS": TOKEN}
+    with ScaledNode(
+        manual_shell.directory / "scaled", web=1, workers=2, settings=settings
+    ) as scaled:
+        manual_shell.execute(f"export GOSSIP_TOKEN={TOKEN}")
         command = example[1].replace("3001", str(scaled.web[0].port))
         process = f"{socket.gethostname()}:{scaled.active.pid}"
         manual_shell.run_example(Command(command, re.sub(r"…:\d+", process, example[2])))

@@ -79,6 +79,8 @@ def test_alerts_fire_for_unprotected_node_and_for_unreachable_bootstrap_peer(
 ) -> None:
     settings = {
         "GOSSIP_PUBLIC_URL": "ws://node.example:3001/ws",
+        "GOSSIP_ADMISSION": "off",
+        "GOSSIP_READ_ACCESS": "open",
         "GOSSIP_BOOTSTRAP_PEERS": f"ws://localhost:{free_port()}/ws",
         "GOSSIP_FOUND_AFTER": "1000",
     }

@@ -1,6 +1,6 @@
 """Tests the three guards that depend on the client's address, under each server, behind nginx.
 
-The guards are the limit on failed logins, the rule for writes without a token, and
+The guards are the limit on failed logins, the rule for requests without a token, and
 `GOSSIP_HTTP_ACCESS=local`. Visitors connect to nginx from different loopback addresses.
 """
 
@@ -141,9 +141,9 @@ def test_visitors_are_never_local_and_have_ten_login_attempts_each(server, direc
             assert failed_logins(guesser, MAX_ATTEMPTS + 7) == [200] * MAX_ATTEMPTS + [429] * 7
             assert failed_logins(other, MAX_ATTEMPTS + 1) == [200] * MAX_ATTEMPTS + [429]
 
-            assert reads(guesser, HEADERS) == {200}
+            assert reads(guesser, HEADERS) == reads(direct, HEADERS[1:]) == {403}
             assert writes(guesser, HEADERS) == writes(direct, HEADERS[1:]) == {403}
-            assert writes(direct, [{}]) == direct_write
+            assert (reads(direct, [{}]), writes(direct, [{}])) == (direct_read, direct_write)
 
         with node.serving(GOSSIP_HTTP_ACCESS="local") as direct:
             assert guesser.get("/readyz").status_code == 200

@@ -230,7 +230,7 @@ def knock(address: str) -> None:
     """Assert that the attacker can reach the health probe, but can't use the API or join."""
     closed = "/", "/metrics", "/admin/", "/gossip/data", "/gossip/peers", "/gossip/events"
     for method, path, status in (
-        *(("GET", path, 403) for path in closed),
+        *(("GET", path, 403) for path in (*closed, "/gossip/export")),
         ("PUT", "/gossip/data/k", 403),
         ("GET", "/healthz", 200),
     ):

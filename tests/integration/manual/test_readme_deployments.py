@@ -227,10 +227,18 @@ def connect_two_machines(first, second):
 
     assert '"status":"healthy"' in check_health[0].shown
     encrypted = Command("curl localhost:3001/gossip/peers", '…"encryption":"keys"…')
-    for terminal in first.terminals[1], second.run(second.open_terminal):
+    terminals = {"first": first.terminals[1], "second": second.run(second.open_terminal)}
+    for terminal in terminals.values():
         terminal.type([*check_health, encrypted])
-    first.run(lambda: Client(3001).set("greeting", "Hello"))
-    second.run(lambda: eventually(lambda: Client(3001).data() == {"greeting": "Hello"}))
+    # The specification's `curl` has no credentials.
+    for key, terminal in terminals.items():
+        write = f"""curl -X POST http://localhost:3001/gossip/data \
+            -H 'Content-Type: application/json' -d '{{"key": "{key}", "value": "Hello"}}'"""
+        terminal.run(Command(write, '{"success":true,…'))
+    for computer in first, second:
+        computer.run(
+            lambda: eventually(lambda: Client(3001).data() == dict.fromkeys(terminals, "Hello"))
+        )
     for address in "10.0.0.1", "10.0.0.2":
         url = f"http://{address}:3001/gossip/data"
         assert '"reason":"forbidden"' in run_command(["curl", "--noproxy", "*", url]).stdout

@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.child_process import BackgroundProcess
 from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import with_key
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.sites.temporary_projects import SITE, Project
 from tests.support.waiting import eventually
@@ -57,9 +58,9 @@ def test_synchronous_reads_in_async_view_use_node_and_fall_back_to_database_if_i
     project, web = Project(tmp_path, SITE), NodeProcess(free_port(), tmp_path / "unused")
     project.add({"urls.py": PLAIN})
     command = [sys.executable, "-m", "uvicorn", "--port", str(web.port), "shop.asgi:application"]
-    peer = NodeProcess(
-        free_port(), tmp_path / "p", settings={"GOSSIP_BOOTSTRAP_PEERS": project.url}
-    )
+    project.settings |= (key := with_key(tmp_path))
+    joins = key | {"GOSSIP_BOOTSTRAP_PEERS": project.url}
+    peer = NodeProcess(free_port(), tmp_path / "p", settings=joins)
     with project, peer, BackgroundProcess(command, env=project.environment()) as server:
         server.wait_for("Uvicorn running")
         project.client.set("a", "stored")

@@ -22,7 +22,7 @@ scrape_configs:
     http_sd_configs:
       - url: "http://localhost:{port}/node0/gossip/peers?format=prometheus"
         refresh_interval: 1s
-        authorization: {{credentials: {token}}}
+        authorization: {{type: Bearer, credentials: {token}}}
 """
 
 

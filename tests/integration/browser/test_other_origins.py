@@ -28,6 +28,8 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
     port = free_port()
     settings = {
         "GOSSIP_ALLOWED_HOSTS": "lan.test",
+        # A request for `lan.test` isn't local. Open reads, so that only the origin is checked.
+        "GOSSIP_READ_ACCESS": "open",
         "GOSSIP_CORS_ORIGINS": f"http://app.test:{port}",
     }
     with NodeProcess(port, tmp_path_factory.mktemp("origins") / "node", settings=settings) as node:

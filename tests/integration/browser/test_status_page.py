@@ -251,7 +251,9 @@ def test_concurrent_change_is_reported_and_typed_input_is_kept(
 
 def test_write_token_is_requested_only_once_per_tab(browser: Browser, tmp_path: Path) -> None:
     with NodeProcess(free_port(), tmp_path / "node", settings={"GOSSIP_API_TOKENS": TOKEN}) as node:
-        visited = Visit(browser, node.port)
+        # The browser's login allows only reads, so the page must ask for a token to write.
+        login = {"username": "anybody", "password": TOKEN}
+        visited = Visit(browser, node.port, http_credentials=login)
         visited.silence_expected = True
         page = visited.open("?view=keys")
         page.get_by_text("Add a key").click()

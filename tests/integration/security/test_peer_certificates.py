@@ -63,6 +63,8 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         settings = {
             "PUBLIC_URL": f"https://localhost:{proxy.port}",
             "GOSSIP_PUBLIC_URL": f"wss://localhost:{proxy.port}/ws",
+            # nginx decides who may join, because the peers have certificates instead of a key.
+            "GOSSIP_ADMISSION": "off",
         }
         node = NodeProcess(port, files / "node", settings=settings)
         ending.callback(node.kill)

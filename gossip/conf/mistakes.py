@@ -130,7 +130,8 @@ def _url_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[st
         )
     if is_loopback(node.host):
         return
-    urls = {"GOSSIP_PUBLIC_URL": node.gossip_public_url}
+    # Without a cluster key, no other machine can join anyway.
+    urls = {} if node.local_peers_only else {"GOSSIP_PUBLIC_URL": node.gossip_public_url}
     if not node.local_http and (node.has_tokens or node.read_access == "open"):
         urls["PUBLIC_URL"] = node.public_url
     for name, url in urls.items():

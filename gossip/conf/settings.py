@@ -636,7 +636,7 @@ class NodeSettings:
         """The path under which a proxy serves the node, such as `/node1`. Usually empty."""
         return urlsplit(self.public_url).path
 
-    @property
+    @cached_property
     def trusts_this_machine(self) -> bool:
         """Whether clients and peers that connect directly from this machine need no credentials."""
         return not (self.has_tokens or self.exposure)
@@ -668,7 +668,7 @@ class NodeSettings:
         is_own_port = found.port == self.port and is_plain == (self.tls_cert_file is None)
         return names_loopback(url) or (is_own_port and not is_loopback(self.host))
 
-    @property
+    @cached_property
     def has_tokens(self) -> bool:
         """Whether any token or a tokens file is configured. If so, HTTP clients need a token."""
         return bool(self.api_tokens or self.read_tokens or self.tokens_file)

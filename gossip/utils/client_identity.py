@@ -15,6 +15,7 @@ proxy headers, a server may report the first item of `X-Forwarded-For`, which th
 
 import re
 from collections.abc import Container, Mapping
+from functools import lru_cache
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from gossip.utils.asgi import Scope
@@ -26,8 +27,7 @@ if TYPE_CHECKING:
 CONNECTION: Final = "gossip.connection"
 """The ASGI scope key of a `Connection`. Our own servers set it, so that we needn't guess."""
 
-_FORWARDING_PREFIX: Final = "x-forwarded-"
-_FORWARDING_HEADERS: Final = frozenset({"forwarded", "via", "x-real-ip"})
+_has_forwarding_name: Final = re.compile(r"\n(?:x-forwarded-|(?:forwarded|via|x-real-ip)\n)").search
 _WITH_PORT: Final = re.compile(r"\[(.+)\](?::\d+)?|([^:]+):\d+")
 
 
@@ -84,11 +84,8 @@ class Client:
         and nginx has long forwarded with HTTP/1.0 by default. `aliases` are further names of this
         machine.
         """
-        asked = self._headers.get("host", "localhost").lower()
-        found = _WITH_PORT.fullmatch(asked)
-        name = ((found[1] or found[2]) if found else asked).removesuffix(".")
-        is_ours = is_loopback(name) or name.endswith(".localhost") or name in aliases
-        return self.is_local and is_ours and not self._is_http_1_0
+        name, is_ours = _host_name(self._headers.get("host", "localhost"))
+        return (is_ours or name in aliases) and not self._is_http_1_0 and self.is_local
 
     @property
     def is_on_loopback(self) -> bool:
@@ -103,12 +100,9 @@ class Client:
     @property
     def is_forwarded(self) -> bool:
         """Whether the request has any of the headers that proxies add."""
-        return any(
-            name in _FORWARDING_HEADERS
-            or name.startswith(_FORWARDING_PREFIX)
-            or name == self._header
-            for name in map(str.lower, self._headers)
-        )
+        # Search all names at once, because every read without a token pays for this check.
+        names = "\n".join(("", *self._headers, "")).lower()
+        return _has_forwarding_name(names) is not None or f"\n{self._header}\n" in names
 
     @property
     def address(self) -> str:
@@ -161,6 +155,14 @@ class Client:
         # Some proxies add the client's port, which is different for each connection.
         found = _WITH_PORT.fullmatch(last)
         return (found[1] or found[2]) if found else last
+
+
+@lru_cache(maxsize=16)
+def _host_name(header: str) -> tuple[str, bool]:
+    """Return the name in a `Host` header, and whether it is a name of the loopback interface."""
+    found = _WITH_PORT.fullmatch(header)
+    name = ((found[1] or found[2]) if found else header).lower().removesuffix(".")
+    return name, is_loopback(name) or name.endswith(".localhost")
 
 
 def _delimited(text: str) -> str:

@@ -745,6 +745,8 @@ def test_node_admits_strangers_only_if_admission_is_off_or_accept(
 
 def test_network_reachable_node_warns_if_it_advertises_localhost_urls() -> None:
     exposed: dict[str, Any] = {"HOST": "0.0.0.0", "GOSSIP_API_TOKENS": "long-enough-a-token"}
+    assert [warning.split()[0] for warning in settings(**exposed).warnings] == ["PUBLIC_URL"]
+    exposed["GOSSIP_CLUSTER_KEYS_FILE"] = "keys"
     names = [warning.split()[0] for warning in settings(**exposed).warnings]
     assert names == ["GOSSIP_PUBLIC_URL", "PUBLIC_URL"]
     exposed |= {"PUBLIC_URL": "http://n", "GOSSIP_PUBLIC_URL": "none"}

@@ -90,7 +90,7 @@ class NeedsTokens(PermissionDenied):
     """The node has no tokens, and doesn't serve this client without one."""
 
     hint = (
-        "Set GOSSIP_API_TOKENS on the node, and send one of those tokens. A node that isn't behind"
+        "Set GOSSIP_API_TOKENS on the node, and send one of those tokens. A standalone node without"
         " a proxy can set GOSSIP_HTTP_ACCESS=local instead, to serve only its own machine."
     )
 

@@ -18,7 +18,7 @@ from gossip.core.errors import ConfigurationError, StartRefused
 from gossip.core.members.member import Verdict, read_stored, verdict_of
 from gossip.core.members.record import PeerRecord
 from gossip.core.wire.addresses import names_loopback, place
-from gossip.host.launch import Role
+from gossip.host.launch import Role, launch
 from gossip.runtime.tasks import in_thread
 from gossip.stores.loading import lacks_file, load_peers
 from gossip.utils.loopback import is_loopback
@@ -93,7 +93,11 @@ def _is_remote(url: str) -> bool:
 
 
 def _why_distrusted(node: NodeSettings) -> str:
-    return node.exposure or "it has tokens, so local programs need credentials too"
+    if node.has_tokens:
+        return "it has tokens, so local programs need credentials too"
+    if not (node.knows_host or node.embedded):
+        return f"{node.exposure}. If that is 127.0.0.1, setting HOST=127.0.0.1 is enough"
+    return node.exposure
 
 
 def _needs_key(node: NodeSettings, cause: str) -> StartRefused:
@@ -105,10 +109,31 @@ def _needs_key(node: NodeSettings, cause: str) -> StartRefused:
         f"    (umask 077; {python} -m gossipnode key >> ~/cluster.keys)\n"
         "Set this variable for every process of every node:\n"
         "    export GOSSIP_CLUSTER_KEYS_FILE=~/cluster.keys\n"
-        "If other machines connect to a node without a proxy, also set these, with the address of"
-        " the node's machine. The last one lets programs on that machine work without a token:\n"
-        f"    export HOST=0.0.0.0 GOSSIP_PUBLIC_URL=ws://ADDRESS:{node.port}/ws"
-        " GOSSIP_HTTP_ACCESS=local\n"
+        f"{_how_to_be_reached(node)}\n"
         "To upgrade a running cluster that has no key, or to join TypeScript nodes, set"
         " GOSSIP_ADMISSION=off instead of the key. Anyone who can reach the node can then join."
+    )
+
+
+def _how_to_be_reached(node: NodeSettings) -> str:
+    """Return the advice for a node whose peers are on other machines."""
+    url = f"GOSSIP_PUBLIC_URL=ws://ADDRESS:{node.port}/ws"
+    if node.embedded and launch().command != "rungossip":
+        return (
+            "For peers on other machines, the site's server or its proxy must listen on this"
+            " machine's address, whatever HOST is. Announce that address:\n"
+            f"    export {url}\n"
+            "In production, a site's HTTP API needs GOSSIP_API_TOKENS, even with"
+            " GOSSIP_HTTP_ACCESS=local."
+        )
+    reach = (
+        "If other machines connect without a proxy, also set these, with this machine's address:\n"
+        f"    export HOST=0.0.0.0 {url}"
+    )
+    if node.has_tokens:
+        return reach
+    return (
+        f"{reach}\n"
+        "To keep serving the programs on this machine without a token, add:\n"
+        "    export GOSSIP_HTTP_ACCESS=local"
     )

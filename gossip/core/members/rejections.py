@@ -14,8 +14,8 @@ NO_KEY: Final = (
     "it has no cluster key. Set GOSSIP_CLUSTER_KEYS_FILE there to a copy of this node's key file."
 )
 NO_KEY_HERE: Final = (
-    "this node has no cluster key. Without one, it admits only nodes on its own machine, and none"
-    " if it has tokens or may be behind a proxy. If that peer is one of your nodes, set"
+    "this node has no cluster key. Without one, it admits only nodes that connect to `localhost`,"
+    " and none if it has tokens or may be behind a proxy. If that peer is one of your nodes, set"
     " GOSSIP_CLUSTER_KEYS_FILE on both. See docs/operating/cluster-keys.md."
 )
 WANTS_ANOTHER: Final = (

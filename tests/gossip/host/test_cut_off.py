@@ -56,14 +56,17 @@ async def refusal(environ, role=Role.SERVER, **changes):
         ({"GOSSIP_BOOTSTRAP_PEERS": f"{LOCAL_PEER},{REMOTE_PEER}"}, {}, REMOTE_PEER),
         ({"GOSSIP_BOOTSTRAP_PEERS": LOCAL_PEER} | TOKENS, {}, "it has tokens"),
         ({"GOSSIP_BOOTSTRAP_PEERS": LOCAL_PEER}, SITE, "production server"),
-        ({"GOSSIP_BOOTSTRAP_PEERS": LOCAL_PEER}, {"knows_host": False}, "HOST doesn't say"),
+        ({"GOSSIP_BOOTSTRAP_PEERS": LOCAL_PEER}, {"knows_host": False}, "HOST=127.0.0.1 is enough"),
     ],
 )
 async def test_node_that_expects_peers_needs_key(environ, site, cause):
     first, *advice = (await refusal(environ, **site)).splitlines()
     assert cause in first
-    for name in "GOSSIP_CLUSTER_KEYS_FILE", "HOST=", "GOSSIP_HTTP_ACCESS=local", "ADMISSION=off":
+    for name in "GOSSIP_CLUSTER_KEYS_FILE", "HOST", "GOSSIP_ADMISSION=off":
         assert name in " ".join(advice)
+    # This variable would lock out the remote clients of a node with tokens, and not help a site.
+    helps = not site.get("embedded") and "GOSSIP_API_TOKENS" not in environ
+    assert ("    export GOSSIP_HTTP_ACCESS=local" in advice) is helps
     for way_out in WAYS_OUT:
         assert await refusal(environ | way_out, **site) == ""
 

@@ -21,6 +21,7 @@ from tests.support.child_process import ROOT, BackgroundProcess, checkout_enviro
 from tests.support.clients.raw_sockets import get, opened, read_to_end, request
 from tests.support.marks import mostly_full
 from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import with_key
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
@@ -35,7 +36,8 @@ SERVERS = {
 
 @pytest.fixture(scope="module")
 def peer(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
-    with NodeProcess(free_port(), tmp_path_factory.mktemp("peer") / "node") as node:
+    directory = tmp_path_factory.mktemp("peer")
+    with NodeProcess(free_port(), directory / "node", settings=with_key(directory)) as node:
         yield node
 
 
@@ -74,6 +76,7 @@ def observe(server: str, directory: Path, peer: NodeProcess | None) -> dict[str,
     }
     if peer is not None:
         env |= {"WITH_NODE": "1", "NODE_ID": server, "GOSSIP_BOOTSTRAP_PEERS": peer.url}
+        env |= peer.settings
     typed = f"-m {SERVERS[server].format(port=port)}"
     with serve(typed, env, directory) as process, ThreadPoolExecutor() as pool:
         seen: dict[str, object] = {"home": eventually(lambda: answer(port, "/"))}

@@ -172,7 +172,7 @@ def test_port_in_use_prevents_startup_with_one_line_error(tmp_path: Path) -> Non
 
 def test_non_local_host_address_prevents_startup_with_one_line_error(tmp_path: Path) -> None:
     host, port = "192.0.2.1", free_port()
-    with started(RUNGOSSIP, tmp_path, port, {"HOST": host}) as process:
+    with started(RUNGOSSIP, tmp_path, port, {"HOST": host} | with_key(tmp_path)) as process:
         assert process.wait() == 1
     [line] = complaints(process)
     assert f"HOST={host}: cannot listen on {host}:{port}: " in line

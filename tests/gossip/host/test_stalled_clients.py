@@ -58,6 +58,7 @@ KINDS = {
 def node(tmp_path: Path) -> Iterator[NodeProcess]:
     process.raise_limit()
     settings = {"GOSSIP_API_TOKENS": TOKEN, "GOSSIP_MAX_STATE_BYTES": str(QUOTA)}
+    settings["GOSSIP_ADMISSION"] = "off"  # Let the stalled connections to `/ws` stay open.
     with NodeProcess(free_port(), tmp_path / "node", settings=settings) as started:
         write_and_send(started, 20)
         yield started
@@ -86,7 +87,7 @@ def test_node_memory_stays_within_documented_limit_when_many_clients_stall_or_di
         connect(node.port, KINDS[kind][:20_000]).close()
     wait_until_idle(node)
     write_and_send(node, 1)
-    assert node.client.get("/gossip/data").status == 200
+    assert node.client.request("GET", "/gossip/data", **HEADERS).status == 200
     print(kind, peak(node) // 1_000_000, "MB")
     assert peak(node) < ALLOWED
     assert "Traceback" not in node.output.read_text()

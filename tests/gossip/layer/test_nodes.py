@@ -13,7 +13,7 @@ from websockets.sync.client import connect
 from tests.support.child_process import run_python
 from tests.support.marks import mostly_full
 from tests.support.network.ports import free_port
-from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.cluster import Cluster, with_key
 from tests.support.nodes.multi_process_node import Worker
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.servers.redis_server import Valkey, valkey
@@ -99,6 +99,7 @@ class Stage:
     def __init__(self, directory: Path, stack: ExitStack) -> None:
         self._directory = directory
         self._stack = stack
+        self._credentials = with_key(directory) | {"GOSSIP_API_TOKENS": TOKEN}
         self.redis: Valkey = stack.enter_context(valkey())
 
     def start(self, kind: type[NodeProcess] = Web, **settings: str) -> Any:
@@ -113,7 +114,10 @@ class Stage:
         config = {} if backend == MEMORY else {"hosts": [{"address": self.redis.tcp_url} | cure]}
         layers = {"default": {"BACKEND": backend, "CONFIG": config}} if backend else {}
         module = "tests.gossip.layer.site.settings"
-        return self.start(DJANGO_SETTINGS_MODULE=module, SITE_LAYERS=json.dumps(layers), **settings)
+        settings |= self._credentials
+        site = self.start(DJANGO_SETTINGS_MODULE=module, SITE_LAYERS=json.dumps(layers), **settings)
+        site.client.token = TOKEN
+        return site
 
     def scaled(self, name: str, **settings: str) -> dict[str, str]:
         """Return the settings that all processes of a Redis-backed node share."""
@@ -278,13 +282,12 @@ def test_consumer_detects_gap_when_standby_worker_takes_over(stage: Stage) -> No
 
 
 def test_frozen_redis_layer_blocks_neither_writes_nor_shutdown(stage: Stage) -> None:
-    site = stage.site(PUBSUB, GOSSIP_LAYER_PREFIXES="*", GOSSIP_API_TOKENS=TOKEN)
+    site = stage.site(PUBSUB, GOSSIP_LAYER_PREFIXES="*")
     site.wait_ready()
 
     def write() -> None:
         body = json.dumps({"key": "large", "value": "x" * 130_000}).encode()
-        headers = {"Authorization": f"Bearer {TOKEN}", "Content-Type": "application/json"}
-        assert site.client.request("POST", "/gossip/data", body, **headers).status == 201
+        assert site.client.request("POST", "/gossip/data", body).status == 201
 
     with stage.redis.paused():
         eventually(lambda: write() or "publishing_failing" in site.output.read_text())

@@ -24,6 +24,7 @@ SETTINGS = {
     "default": {},
     "other answers": {
         "GOSSIP_API_TOKENS": "a-token-that-nobody-guesses",
+        "GOSSIP_READ_ACCESS": "open",
         "GOSSIP_COMPAT_MISSING_200": "true",
     },
 }

@@ -16,7 +16,7 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
-PUBLIC = {"HOST": "0x7f000001", "GOSSIP_HTTP_ACCESS": "local"}
+PUBLIC = {"HOST": "0x7f000001", "GOSSIP_HTTP_ACCESS": "local", "GOSSIP_ADMISSION": "off"}
 """The node takes this hexadecimal form of 127.0.0.1 for the name of a public host."""
 
 

@@ -8,6 +8,7 @@ import pytest
 from tests.gossip.cache.site.process import Site
 from tests.support.clients.node_client import Client
 from tests.support.network.ports import free_ports
+from tests.support.nodes.cluster import with_key
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
@@ -27,8 +28,10 @@ cache = GossipCache("", {"KEY_PREFIX": "shop"})
 def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[NodeProcess, Site]]:
     directory = tmp_path_factory.mktemp("cache")
     first, second = free_ports(2)
-    node = NodeProcess(first, directory / "node")
-    site = Site(second, directory / "site", settings={"GOSSIP_BOOTSTRAP_PEERS": node.url})
+    node = NodeProcess(first, directory / "node", settings=with_key(directory))
+    settings = node.settings | {"GOSSIP_BOOTSTRAP_PEERS": node.url, "GOSSIP_API_TOKENS": "t" * 32}
+    site = Site(second, directory / "site", settings=settings)
+    site.client.token = "t" * 32
     with node, site:
         yield node, site
 

@@ -8,6 +8,7 @@ import pytest
 from tests.support.child_process import BackgroundProcess, checkout_environment, run_command
 from tests.support.network.network_namespace import in_own_network, skip_without_own_network
 from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import with_key
 from tests.support.nodes.node_process import NodeProcess
 
 pytestmark = pytest.mark.slow
@@ -59,6 +60,8 @@ def test_daphne_refuses_public_socket_if_host_is_loopback(options, tmp_path):
 def test_daphne_starts_if_host_hides_no_public_socket(options, host, tmp_path):
     port = free_port()
     command, env = daphne(options, port, tmp_path), checkout_environment(HOST=host, PORT=str(port))
-    with BackgroundProcess(command, env=env, cwd=tmp_path, warm=True) as process:
+    with BackgroundProcess(
+        command, env=env | with_key(tmp_path), cwd=tmp_path, warm=True
+    ) as process:
         process.wait_for("event=listening")
         assert process.stop() == 0

@@ -124,6 +124,7 @@ def test_event_stream_ends_on_sigterm_even_if_asgi_scope_has_no_server_address(
         "WITH_NODE": "1",
         "PORT": str(port),
         "GOSSIP_DRAIN_TIME": drain_time,
+        "GOSSIP_READ_ACCESS": "open",
     }
     typed = f"-m uvicorn --port {port} tests.gossip.host.site.asgi:without_address"
     with serve(typed, env, tmp_path) as process:

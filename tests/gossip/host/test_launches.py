@@ -17,6 +17,7 @@ import pytest
 from tests.support.child_process import ROOT, BackgroundProcess, checkout_environment, run_python
 from tests.support.clients.raw_sockets import link, opened, request
 from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import with_key
 from tests.support.servers.certificate import certified
 from tests.support.waiting import PROMPTLY, eventually
 

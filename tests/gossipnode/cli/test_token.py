@@ -62,6 +62,7 @@ def test_generated_token_scope_is_enforced_for_import_and_dry_run(tmp_path):
     file.write_text(made.output.replace("write = []", 'write = ["shop/"]'))
     with NodeProcess(free_port(), tmp_path / "node", settings=settings) as node:
         shop = Script(url(node), tmp_path, GOSSIP_TOKEN=made.errors.splitlines()[-1])
+        node.client.token = made.errors.splitlines()[-1]
         for dry in (["--dry-run"], []):
             asked = ("import", "-", "--url", url(node), *dry)
             assert shop(*asked, given='{"shop/a": 1}').code == 0

@@ -7,6 +7,7 @@ import pytest
 from gossipnode.client import Client, ConditionFailed
 from tests.gossipnode.client.both_clients import Connect
 from tests.support.network.ports import free_port
+from tests.support.nodes.cluster import with_key
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.servers.nginx import NAME, Nginx, below_a_path, nginx
 
@@ -21,6 +22,7 @@ def proxy(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nginx]:
         "PUBLIC_URL": f"https://{NAME}/node1",
         "GOSSIP_PUBLIC_URL": f"wss://{NAME}/node1/ws",
         "GOSSIP_API_TOKENS": TOKEN,
+        **with_key(tmp_path_factory.mktemp("key")),
     }
     directory = tmp_path_factory.mktemp("proxied") / "node"
     with (

@@ -34,6 +34,8 @@ def start(tmp_path: Path) -> Iterator[Start]:
         own.mkdir()
         node = NodeProcess(port or free_port(), own / "data", settings=settings)
         node.settings["GOSSIP_BOOTSTRAP_PEERS"] = ",".join(peers)
+        # These nodes stand for several machines, and connect to each other by other names.
+        node.settings.setdefault("GOSSIP_ADMISSION", "off")
         if files:
             node.prefix = reading(own, **files)
         nodes.append(node)

@@ -18,7 +18,11 @@ from tests.support.servers.nginx import NAME, below_a_path, nginx
 from tests.support.waiting import eventually
 
 TOKEN = "a-token-of-the-test"
-SETTINGS = {"GOSSIP_API_TOKENS": TOKEN, "PUBLIC_URL": f"https://{NAME}/node1"}
+SETTINGS = {
+    "GOSSIP_API_TOKENS": TOKEN,
+    "PUBLIC_URL": f"https://{NAME}/node1",
+    "GOSSIP_READ_ACCESS": "open",
+}
 HEADERS = {"Authorization": f"Bearer {TOKEN}"}
 USUAL_LIMIT = ("sh", "-c", 'ulimit -S -n 1024; exec "$@"', "sh")
 

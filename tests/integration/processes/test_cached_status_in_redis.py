@@ -217,7 +217,9 @@ def test_node_status_is_cached_in_redis_without_cache_or_channel_layer_settings(
     node: ScaledNode,
 ) -> None:
     (web,), (worker,) = node.web, node.workers
-    node.web = [Site(web.port, web.data_dir, settings=web.settings)]
+    node.web = [
+        Site(web.port, web.data_dir, settings=web.settings | {"GOSSIP_READ_ACCESS": "open"})
+    ]
     node.workers = [SiteWorker(web.port, worker.data_dir, settings=worker.settings)]
     with node:
         (client,) = node.clients

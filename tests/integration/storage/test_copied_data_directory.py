@@ -70,12 +70,12 @@ GOSSIP = {{"GOSSIP_API_TOKENS": "a-token-of-this-test"}}
     assert loser.python("-m", "django", "migrate", "--database", "gossip")[0] == 0
     port = ["--port", str(loser.port)] * ("uvicorn" in server)
     write = "POST", "/gossip/data", b'{"key": "k", "value": 1}'
-    headers = {"Authorization": "Bearer a-token-of-this-test", "Content-Type": "application/json"}
+    loser.client.token = winner.client.token = "a-token-of-this-test"
     command = [sys.executable, "-m", *server.split(), *port]
     with BackgroundProcess(command, env=loser.environment()) as process:
         eventually(loser.client.is_ready)
         with winner:
-            assert loser.client.request(*write, **headers).status == 503
+            assert loser.client.request(*write).status == 503
             for path in "/readyz", "/gossip/health":
                 eventually(
                     lambda path=path: b"a database of its own" in loser.client.get(path).body
@@ -87,7 +87,7 @@ GOSSIP = {{"GOSSIP_API_TOKENS": "a-token-of-this-test"}}
             # to restart after one second, which would take the database back.
             with pytest.raises(AssertionError):
                 eventually(loser.client.is_ready, within=3)
-            assert winner.client.request(*write, **headers).status == 201
+            assert winner.client.request(*write).status == 201
             assert loser.client.get("/healthz").status == 200
         assert process.text.count("a database of its own") >= 1
         assert process.stop() in {0, -15}

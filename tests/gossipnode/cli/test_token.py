@@ -69,5 +69,5 @@ def test_generated_token_scope_is_enforced_for_import_and_dry_run(tmp_path):
             for key in ("other", f"@0x{'ab' * 32}/status"):
                 done = shop(*asked, given=json.dumps({key: 1}))
                 assert done.code != 0
-                assert "lacks the right `write`" in done.errors
+                assert "Token 'shop' lacks the right" in done.errors
             assert node.client.data() == ({} if dry else {"shop/a": 1})

@@ -184,11 +184,11 @@ class EntryAdmin(GossipAdmin):
     def preview(self, row: EntryRow) -> str:
         """Return the beginning of the value, or the reason why there is no value."""
         entry = _listed_entry(row)
-        if entry is None or entry.value is None:
+        if entry is None or entry.raw is None:
             return format_html("<em>{}</em>", "damaged" if entry is None else "deleted")
         if not entry.lasts(changelist.now()):
             return format_html("<em>{}</em>", "expired")
-        return preview(entry.value, LISTED_VALUE_LENGTH)
+        return preview(entry.raw, LISTED_VALUE_LENGTH)
 
     @admin.display(description="written")
     def listed_time(self, row: Any) -> str | None:

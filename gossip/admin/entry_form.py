@@ -188,7 +188,7 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
 
     def _is_already_stored(self, current: Entry | None, value: bytes) -> bool:
         """Return True if the form should report that the entry is already saved with this value."""
-        if current is None or current.value != value:
+        if current is None or current.raw != value:
             return False
         if current.expires_at is not None and self._remaining_ttl() is None:
             # The user wants a permanent entry, but the current one will expire.
@@ -223,7 +223,7 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         data[self.add_prefix("seen")] = str(0 if current is None else current.version)
         data[self.add_prefix("seen_key")] = self.cleaned_data.get("key", "")
         self.data = data
-        if current is None or current.value is None:
+        if current is None or current.raw is None:
             return forms.ValidationError(
                 "Nothing was saved, because this entry was deleted or expired while you were"
                 " editing it. Save again to create it with your value."
@@ -234,7 +234,7 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
             else "somebody else changed this entry while you were editing it"
         )
         writer = member_names().get(current.origin or "", current.origin or "an unknown node")
-        value = current.value.decode()
+        value = current.raw.decode()
         quoted = value if len(value) <= MAX_QUOTED_LENGTH else f"{value[:MAX_QUOTED_LENGTH]}…"
         return forms.ValidationError(
             in_line(

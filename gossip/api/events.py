@@ -243,8 +243,8 @@ def _change_payload(change: Change) -> dict[str, object]:
 
 def _entry_payload(entry: Entry) -> dict[str, object]:
     payload: dict[str, object] = {"key": entry.key}
-    if entry.value is not None:
-        payload["value"] = msgspec.Raw(entry.value)
+    if entry.raw is not None:
+        payload["value"] = msgspec.Raw(entry.raw)
         if entry.expires_at is not None:
             payload["expiresAt"] = entry.expires_at
     payload["version"] = entry.version

@@ -147,7 +147,7 @@ def _message_event(
     kind: str, item: Message, position: tuple[int, ...] | None, deadline: int | None
 ) -> bytes:
     payload: dict[str, object] = {"from": item.sender, "topic": item.topic}
-    payload["value"] = msgspec.Raw(item.value)
+    payload["value"] = msgspec.Raw(item.raw)
     if item.to:
         payload["to"] = item.to
     if item.reply:

@@ -95,11 +95,11 @@ async def touch(key: str, millis: int | None, copies: Copies | None) -> bool:
     """Set a new TTL for a key. Return False if the key has no value."""
 
     async def attempt(entry: Entry | None) -> bool:
-        if entry is None or entry.value is None:
+        if entry is None or entry.raw is None:
             return False
         if millis == EXPIRED:
             return await delete(key, copies, _unchanged(entry))
-        await _write(key, entry.value, _unchanged(entry), millis, copies)
+        await _write(key, entry.raw, _unchanged(entry), millis, copies)
         return True
 
     return await _update(key, attempt)
@@ -131,14 +131,14 @@ async def move(key: str, target: str, copies: Copies | None) -> None:
     """Move a value and its remaining TTL to `target`. Raise `ValueError` for a missing key."""
 
     async def attempt(entry: Entry | None) -> None:
-        if entry is None or entry.value is None:
+        if entry is None or entry.raw is None:
             raise ValueError(f"Key '{key}' not found")
         if target == key:
             return
         expires_at = entry.expires_at
         millis = None if expires_at is None else max(1, expires_at - time.time_ns() // 1_000_000)
         # Write the copy before deleting the original, so that a failure in between loses nothing.
-        await _write(target, entry.value, None, millis, copies)
+        await _write(target, entry.raw, None, millis, copies)
         await delete(key, copies, _unchanged(entry))
 
     await _update(key, attempt)

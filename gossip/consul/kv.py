@@ -204,7 +204,7 @@ def _lines(names: list[str]) -> bytes:
 
 def _value(entry: Entry) -> bytes:
     """Return a value as Consul's bytes: plain UTF-8 for a string, and JSON for any other type."""
-    value = cast("bytes", entry.value)
+    value = cast("bytes", entry.raw)
     return msgspec.json.decode(value, type=str).encode() if value.startswith(b'"') else value
 
 

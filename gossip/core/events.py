@@ -142,7 +142,7 @@ class Resumed(Event, frozen=True):
 
 
 class KeyWrite(msgspec.Struct, frozen=True, gc=False):
-    """A write to one key. `value` is JSON from `canonical_json.normalise`, or None for a delete.
+    """A write to one key. `raw` is JSON from `canonical_json.normalise`, or None for a delete.
 
     Web processes send this structure to their worker, which may run another release during an
     upgrade. The receiver ignores fields that it doesn't know and uses the default for fields that
@@ -150,7 +150,7 @@ class KeyWrite(msgspec.Struct, frozen=True, gc=False):
     """
 
     key: str
-    value: bytes | None
+    raw: bytes | None = msgspec.field(name="value")
     only_if: Condition | None = None
     lifetime: int | None = None
     """Milliseconds until the entry expires, `KEEP_EXPIRY`, or None if it never expires."""
@@ -180,7 +180,7 @@ class KeyWrite(msgspec.Struct, frozen=True, gc=False):
 
 def batch_size(writes: Iterable[KeyWrite | Entry]) -> int:
     """Return the total size of the keys and values, to compare with `Limits.batch_bytes`."""
-    return sum(len(write.key.encode()) + len(write.value or b"") for write in writes)
+    return sum(len(write.key.encode()) + len(write.raw or b"") for write in writes)
 
 
 class WriteRequested(Event, frozen=True):

@@ -127,7 +127,7 @@ def version_order(view: MemberView) -> tuple[list[int], str, str]:
 
 def entry_row(entry: Entry, now: int) -> EntryTableRow:
     """Return the table row for an entry that has a value. `now` is Unix time in milliseconds."""
-    text = entry.value or b""
+    text = entry.raw or b""
     whole = len(text) <= SHOWN
     shown = msgspec.json.format(text, indent=2) if whole else text[:SHOWN]
     if whole and len(shown) > 2 * SHOWN:

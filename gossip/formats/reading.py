@@ -236,8 +236,8 @@ class Reader:
         if entry.version > self._latest:
             problem = f"version {entry.version} is too far ahead of this machine's clock"
             _refuse_key(item, key, problem, "Check the clocks here and on the exporting node")
-        if entry.value is not None:
-            self._note_losses(key, _value_text(key, item), entry.value)
+        if entry.raw is not None:
+            self._note_losses(key, _value_text(key, item), entry.raw)
         return entry
 
     def _described(self, key: str, item: Value) -> Entry:

@@ -41,7 +41,7 @@ class Spool:
         `ArchiveFault`.
         """
         row = (
-            *(entry.key, entry.version, entry.value, entry.expires_at),
+            *(entry.key, entry.version, entry.raw, entry.expires_at),
             *(entry.timestamp, entry.origin, entry.signature, line),
         )
         if self._database.execute(_INSERT.format("IGNORE"), row).rowcount:

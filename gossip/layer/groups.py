@@ -206,7 +206,7 @@ def _as_json(item: Item) -> dict[str, object]:
         "kind": "message",
         "from": item.sender,
         "topic": item.topic,
-        "value": msgspec.Raw(item.value),
+        "value": msgspec.Raw(item.raw),
         "to": item.to,
         "reply": item.reply,
     }
@@ -227,7 +227,7 @@ def _change_as_json(change: Change) -> dict[str, object]:
     return {
         "kind": change.kind,
         "key": entry.key,
-        "value": None if entry.value is None else msgspec.Raw(entry.value),
+        "value": None if entry.raw is None else msgspec.Raw(entry.raw),
         "version": entry.version,
         "expiresAt": entry.expires_at,
         "origin": entry.origin,

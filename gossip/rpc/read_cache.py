@@ -70,4 +70,4 @@ class ReadCache:
 def _size(key: str, entry: Entry | None) -> int:
     # The key is stored twice (in the dict and in the entry), with up to four bytes per character.
     each = len(key) if key.isascii() else 4 * len(key)
-    return _OVERHEAD + 2 * each + (0 if entry is None else len(entry.value or b""))
+    return _OVERHEAD + 2 * each + (0 if entry is None else len(entry.raw or b""))

@@ -120,7 +120,7 @@ class InProcessNode:
         size = 0
         for key in keys:
             found.append(entry := await self.get(key))
-            size += 0 if entry is None else len(entry.value or b"")
+            size += 0 if entry is None else len(entry.raw or b"")
             if size >= BULK_BYTES:
                 break
         return found

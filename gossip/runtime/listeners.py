@@ -38,8 +38,8 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
     """The node ID of the sender, which may be the local node."""
     topic: str
     """The topic that the sender chose."""
-    value: bytes
-    """The content as normalized JSON. Use `data` to get it as a Python object."""
+    raw: bytes = msgspec.field(name="value")
+    """The content as normalized JSON. It is called `value` between a node's processes."""
     to: str | None = None
     """The recipient's node ID, or `None` if the message was sent to all members."""
     reply: str | None = None
@@ -65,7 +65,7 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
 
     @property
     def _content(self) -> tuple[object, ...]:
-        return self.sender, self.topic, self.value, self.to, self.reply
+        return self.sender, self.topic, self.raw, self.to, self.reply
 
     @property
     def expired(self) -> bool:
@@ -75,7 +75,7 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
     @property
     def data(self) -> Any:
         """The content as a Python object."""
-        return msgspec.json.decode(self.value)
+        return msgspec.json.decode(self.raw)
 
     @property
     def key(self) -> str:
@@ -85,7 +85,7 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
     @property
     def size(self) -> int:
         """The approximate memory use, in bytes."""
-        return RECORD + len(self.topic) + len(self.value) + len(self.reply or "")
+        return RECORD + len(self.topic) + len(self.raw) + len(self.reply or "")
 
 
 class Gap(msgspec.Struct, frozen=True, weakref=True, tag=True):

@@ -78,7 +78,7 @@ class Change(msgspec.Struct, frozen=True, weakref=True):
     @property
     def size(self) -> int:
         """The approximate memory use, in bytes."""
-        value = 0 if self.entry is None or self.entry.value is None else len(self.entry.value)
+        value = 0 if self.entry is None or self.entry.raw is None else len(self.entry.raw)
         size = RECORD + len(self.subject) + len(self.detail) + value
         if self.tags:
             size += sum(TAG_OVERHEAD + len(name) + len(text) for name, text in self.tags.items())

@@ -144,7 +144,7 @@ class WriteQueue:
         """
         wanted = self.copies if copies is None else copies
         if len(writes) == 1:
-            small = len(writes[0].value or b"") <= SMALL_VALUE
+            small = len(writes[0].raw or b"") <= SMALL_VALUE
         else:
             small = len(writes) <= SMALL_KEYS and batch_size(writes) <= _LIMITS.value
         if small and not (self._lines and any(each.key in self._lines for each in writes)):

@@ -163,7 +163,7 @@ class Clients:
         return entries, unsure
 
     def _record(self, host: Host, entries: Mapping[str, Entry | None], unsure: list[str]) -> Read:
-        values = {key: None if entry is None else entry.value for key, entry in entries.items()}
+        values = {key: None if entry is None else entry.raw for key, entry in entries.items()}
         read = Read(self._world.scheduler.now, host.name, values, tuple(unsure), host.node.stale)
         self._world.history.add(read)
         return read

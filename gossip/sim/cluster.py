@@ -190,7 +190,7 @@ class Cluster:
     def visible(self, key: str, value: bytes | None) -> bool:
         """Return whether every running node has this value. None stands for a tombstone."""
         entries = (host.node.get(key) for host in self.up)
-        return all(entry is not None and entry.value == value for entry in entries)
+        return all(entry is not None and entry.raw == value for entry in entries)
 
     def equal(self, *, but: Collection[str] = ()) -> bool:
         """Return whether the running nodes have the same entries. Nodes in `but` are ignored."""

@@ -60,12 +60,12 @@ class Disk(msgspec.Struct):
         """Corrupt a row by flipping a bit of its version or value, without updating its hashes."""
         entry = self.entries[key]
         entry = replace(entry, _hashes=entry.hashes())
-        if entry.value is None or rng.random() < 0.5:
+        if entry.raw is None or rng.random() < 0.5:
             self.entries[key] = replace(entry, version=entry.version ^ 1 << rng.randrange(48))
         else:
-            value = bytearray(entry.value)
+            value = bytearray(entry.raw)
             value[len(value) // 2] ^= 1
-            self.entries[key] = replace(entry, value=bytes(value))
+            self.entries[key] = replace(entry, raw=bytes(value))
 
     def load(self) -> Restored:
         """Remove the corrupt rows, and return the intact entries and the tombstone hashes."""

@@ -109,7 +109,7 @@ class Ledger:
             self._acknowledge(stored)
 
     def _check(self, request: Request, entry: Entry, read: Lookup, disk: Disk) -> None:
-        same = (entry.key, entry.value) == (request.key, request.value)
+        same = (entry.key, entry.raw) == (request.key, request.value)
         _require(same, "The reply contains the entry of another write", entry)
         newer = request.before is None or entry.version > request.before.version
         _require(newer, f"The new version is at or below {request.before!r}", entry)
@@ -131,7 +131,7 @@ class Ledger:
         return [
             entry
             for entry in held
-            if entry.value is not None and entry.value not in self.asked.get(entry.key, ())
+            if entry.raw is not None and entry.raw not in self.asked.get(entry.key, ())
         ]
 
     def release(self, others: Iterable[Disk]) -> None:

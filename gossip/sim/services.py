@@ -80,7 +80,7 @@ class Services:
     ) -> RequestId:
         """Set or delete one key, like `services.set` and `services.delete`."""
         request = self._process.expect([write])
-        if write.value is None:
+        if write.raw is None:
             self._run(self._delete(request, write, copies, then))
         else:
             self._run(self._submit(request, [write], copies, then))
@@ -91,7 +91,7 @@ class Services:
     ) -> RequestId:
         """Write several different keys in one commit, like `services.batch`."""
         writes = [
-            KeyWrite.delete(write.key, write.only_if) if write.value is None else write
+            KeyWrite.delete(write.key, write.only_if) if write.raw is None else write
             for write in writes
         ]
         request = self._process.expect(writes)

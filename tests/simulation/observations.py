@@ -8,7 +8,7 @@ from gossip.sim.host import Host
 def value(host: Host, key: str) -> bytes | None:
     """The value that a reader sees, if any."""
     entry = host.node.get(key)
-    return entry.value if entry is not None and entry.lasts(host.clock().wall) else None
+    return entry.raw if entry is not None and entry.lasts(host.clock().wall) else None
 
 
 def denied(host: Host, keys: Iterable[str]) -> list[str]:

@@ -79,17 +79,17 @@ class Liar(Node):
         return Entry(row.key, row.version // 4 * 4 + verdict, value, until, until - 60_000, "n000")
 
     def _silent(self, row: Entry, wall: int) -> Entry:
-        return self._judged(row, Verdict.SUSPECTED, (wall // 5_000 + 12) * 5_000, row.value)
+        return self._judged(row, Verdict.SUSPECTED, (wall // 5_000 + 12) * 5_000, row.raw)
 
     def _dead(self, row: Entry, wall: int) -> Entry:
-        return self._judged(row, Verdict.DEAD, wall + 86_400_000, row.value)
+        return self._judged(row, Verdict.DEAD, wall + 86_400_000, row.raw)
 
     def _left(self, row: Entry, wall: int) -> Entry:
-        value = (row.value or b"").replace(b"}", b',\\"left\\":%d}' % (wall + 60_000))
+        value = (row.raw or b"").replace(b"}", b',\\"left\\":%d}' % (wall + 60_000))
         return self._judged(row, Verdict.ALIVE, wall + 60_000, value)
 
     def _moved(self, row: Entry, _wall: int) -> Entry:
-        value = (row.value or b"").replace(b"example:3000", b"example:4000")
+        value = (row.raw or b"").replace(b"example:3000", b"example:4000")
         return Entry(row.key, row.version, value)
 
 

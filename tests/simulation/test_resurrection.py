@@ -291,4 +291,4 @@ def test_a_node_that_returns_with_many_deleted_keys_does_not_fill_the_quota() ->
         cluster.write(name, f"new at {name}", b"1")
     cluster.run(1)
     assert not cluster.world.ledger.refused
-    assert not [it for it in away.node.entries() if it.key.startswith("old/") and it.value]
+    assert not [it for it in away.node.entries() if it.key.startswith("old/") and it.raw]

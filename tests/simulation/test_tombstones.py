@@ -32,7 +32,7 @@ def deleted(size: int = 5) -> Cluster:
 
 def live(cluster: Cluster) -> list[set[str]]:
     """Return the keys with a value, for each node."""
-    return [{entry.key for entry in host.node.entries() if entry.value} for host in cluster.up]
+    return [{entry.key for entry in host.node.entries() if entry.raw} for host in cluster.up]
 
 
 def test_all_nodes_drop_the_same_tombstones() -> None:

@@ -72,6 +72,6 @@ def test_member_falsely_reported_suspected_or_dead_refutes_and_stays_active() ->
             row = row_of(cluster, NAMED)
             wall = cluster.hosts[SENDER].clock().wall
             version = row.version // 4 * 4 + verdict
-            send_row(cluster, Entry(NAMED, version, row.value, wall + 60_000, wall, SENDER))
+            send_row(cluster, Entry(NAMED, version, row.raw, wall + 60_000, wall, SENDER))
             cluster.run(2)
         cluster.wait_for(cluster.complete, within=3, every=0.1)

@@ -99,7 +99,7 @@ class KeyView(NodeView):
             # The node has stopped waiting for its initial sync. Report the key as missing, because
             # the `Gossip-Stale` header warns the client.
             entry = None
-        if entry is None or entry.value is None:
+        if entry is None or entry.raw is None:
             status = 200 if settings.GOSSIP.compat_missing_200 else 404
             return failure(status, str(services.UnknownKey(name)), reason="missing-key")
         headers = {"ETag": f'"{entry.tag}"'}
@@ -107,7 +107,7 @@ class KeyView(NodeView):
             headers["Expires-At"] = str(entry.expires_at)
         if _is_not_modified(request, entry.tag):
             return empty(304, headers)
-        return success(headers=headers, data=msgspec.Raw(entry.value))
+        return success(headers=headers, data=msgspec.Raw(entry.raw))
 
     async def put(self, request: Request, key: str) -> HttpResponseBase:
         """Write a key: the body is the value."""
@@ -156,7 +156,7 @@ class BatchView(NodeView):
             given = ((w.key, w.value, None) for w in writes if isinstance(w.value, msgspec.Raw))
             raise warnings.Unconfirmed(error, warnings.warnings_field(given)) from None
         changed = warnings.warnings_field(
-            (write.key, write.value, entry.value)
+            (write.key, write.value, entry.raw)
             for write, entry in zip(writes, written.result, strict=True)
             if entry is not None and isinstance(write.value, msgspec.Raw)
         )
@@ -247,7 +247,7 @@ async def _set(
     }
     if entry.expires_at is not None:
         fields["expiresAt"] = entry.expires_at
-    fields |= warnings.warnings_field([(entry.key, given, entry.value)])
+    fields |= warnings.warnings_field([(entry.key, given, entry.raw)])
     return acknowledged(written, status=201, **fields)
 
 
@@ -283,11 +283,11 @@ def _is_not_modified(request: Request, tag: str) -> bool:
 
 def _value_member(entry: Entry) -> bytes:
     # The value is never None, because this listing excludes tombstones.
-    return b"%b:%b" % (_encode(entry.key), cast("bytes", entry.value))
+    return b"%b:%b" % (_encode(entry.key), cast("bytes", entry.raw))
 
 
 def _state_member(wall: int, entry: Entry) -> bytes:
-    value = b'"value":%b,' % entry.value if entry.value and entry.lasts(wall) else b""
+    value = b'"value":%b,' % entry.raw if entry.raw and entry.lasts(wall) else b""
     expiry = b"" if entry.expires_at is None else b',"expiresAt":%d' % entry.expires_at
     versions = (entry.version, entry.timestamp or entry.version)
     return b'%b:{%b"version":%d,"timestamp":%d%b}' % (_encode(entry.key), value, *versions, expiry)

@@ -387,7 +387,7 @@ class AdmissionControl:
             # that the node has left, or that the row marks it as suspected, dead or forgotten. That
             # status isn't signed, so anybody could have added it.
             raise EntryFault("record")
-        signed = Entry(row.key, row.version, row.value, None, self._context.now.wall, row.key)
+        signed = Entry(row.key, row.version, row.raw, None, self._context.now.wall, row.key)
         return Join(record, encode_entry(signed))
 
     def _check_proof(self, handshake: Handshake, proof: messages.Proof, role: bytes) -> str | None:

@@ -37,7 +37,7 @@ from several peers. The caches are small because their contents haven't been ver
 
 def _sealed(row: Entry) -> str:
     """Return the value of a row as text: the signature, followed by the record."""
-    return str(msgspec.json.decode(row.value or b'""'))
+    return str(msgspec.json.decode(row.raw or b'""'))
 
 
 def to_delta(row: Entry, before: Entry | None) -> bytes | None:
@@ -86,4 +86,4 @@ def _restore(text: bytes, held: Entry) -> bytes:
     if not signature and incarnation_of(held) != incarnation_of(row):
         raise EntryFault("record")
     sealed = signature + _renewed(known, row) if signature else known
-    return encode_entry(msgspec.structs.replace(row, value=to_json(sealed)))
+    return encode_entry(msgspec.structs.replace(row, raw=to_json(sealed)))

@@ -248,7 +248,7 @@ class LocalWrites:
         else:
             expires_at = None if write.lifetime is None else later + write.lifetime
         origin = self._context.config.node_id
-        return owners.sign(Entry(key, version, write.value, expires_at, later, origin))
+        return owners.sign(Entry(key, version, write.raw, expires_at, later, origin))
 
     def _check_condition(self, key: str, only_if: Condition, held: Entry | None, wall: int) -> None:
         if reason := self._replica.why_key_may_exist(key):

@@ -40,4 +40,4 @@ def first_step(items: Iterator[T], most: int, size: int, length: Callable[[T], i
 
 
 def _length(entry: Entry) -> int:
-    return len(entry.key) + len(entry.value or b"")
+    return len(entry.key) + len(entry.raw or b"")

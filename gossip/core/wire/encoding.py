@@ -160,8 +160,8 @@ def rows(entries: Iterable[bytes], hops: int | None, limits: Limits) -> Iterator
 
 def encode_entry(entry: Entry) -> bytes:
     """Encode one entry. A tombstone has no `value`."""
-    value = UNSET if entry.value is None else Raw(entry.value)
-    deleted = entry.value is None
+    value = UNSET if entry.raw is None else Raw(entry.raw)
+    deleted = entry.raw is None
     return to_json(
         WireEntry(
             entry.key,

@@ -45,7 +45,7 @@ def client(client, fake):
 @pytest.fixture
 def deleted(fake):
     """A function that returns the keys that the node has deleted."""
-    return lambda: [entry.key for entry in ENTRIES if fake._entries[entry.key].value is None]
+    return lambda: [entry.key for entry in ENTRIES if fake._entries[entry.key].raw is None]
 
 
 def select(client, *keys):

@@ -52,7 +52,7 @@ def store(fake):
 
 def stored(key="k"):
     entry = services.get(key)
-    return entry and entry.value
+    return entry and entry.raw
 
 
 def history():
@@ -146,7 +146,7 @@ def test_changing_value_keeps_expiry(client, store):
     store(Entry("k", 5, b"1", expires_at=int(time.time() * 1_000) + 31_536_000_000))
     open_form(client, CHANGE).fill(value="2").submit()
     [written] = services.entries()
-    assert written.value == b"2"
+    assert written.raw == b"2"
     assert written.expires_at is not None
 
 
@@ -154,7 +154,7 @@ def test_saving_expired_entry_restores_it_without_expiry(client, fake):
     upsert_entries("default", [EXPIRED])
     open_form(client, CHANGE).submit()
     [written] = services.entries()
-    assert (written.value, written.expires_at) == (b'"old"', None)
+    assert (written.raw, written.expires_at) == (b'"old"', None)
 
 
 @pytest.mark.parametrize("text", ['a "b"\nc\n', "\nstarts with a line break", " 42 "])

@@ -28,7 +28,7 @@ def changed(fake):
     """A function that returns the node's values that differ from those in `ENTRIES`."""
     upsert_entries("default", ENTRIES)
     fake.hold(*ENTRIES)
-    return lambda: {key: it.value for key, it in fake._entries.items() if it not in ENTRIES}
+    return lambda: {key: it.raw for key, it in fake._entries.items() if it not in ENTRIES}
 
 
 @pytest.fixture

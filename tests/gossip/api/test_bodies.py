@@ -38,7 +38,7 @@ async def test_a_body_is_decoded_by_its_byte_order_mark_or_its_charset(
     assert answer.status_code == 201, answer.text
     stored = await fake.get("k")
     assert stored is not None
-    assert stored.value == VALUE
+    assert stored.raw == VALUE
 
 
 @pytest.mark.parametrize(

@@ -134,7 +134,7 @@ async def test_write_response_includes_version(client: httpx.AsyncClient, fake: 
     assert answer.text == expected
     stored = await fake.get("k")
     assert stored is not None
-    assert stored.value == b'{"status":"active","n":1}'
+    assert stored.raw == b'{"status":"active","n":1}'
 
 
 @pytest.mark.parametrize("value", ["null", "0", "false", '""', "[]", '"\\ud83d\\ude00"'])
@@ -151,7 +151,7 @@ async def test_last_duplicate_json_field_wins(client: httpx.AsyncClient, fake: F
     assert await fake.get("a") is None
     stored = await fake.get("b")
     assert stored is not None
-    assert stored.value == b'{"x":2}'
+    assert stored.raw == b'{"x":2}'
 
 
 @pytest.mark.parametrize(

@@ -62,7 +62,7 @@ async def test_no_change_during_the_listing_is_missed(
     await follower.step()
     await follower.finish()
     held = await fake.held()
-    assert follower.values == {entry.key: int(entry.value) for entry in held if entry.value}
+    assert follower.values == {entry.key: int(entry.raw) for entry in held if entry.raw}
 
 
 @pytest.mark.slow

@@ -169,7 +169,7 @@ async def test_put_stores_request_body_as_value(client: httpx.AsyncClient, fake:
     }
     stored = await fake.get("k")
     assert stored is not None
-    assert stored.value == b'{"a":100}'
+    assert stored.raw == b'{"a":100}'
 
 
 @pytest.mark.parametrize("text", ["", "{", "NaN", "1 2", '"\\ud800"', "[" * 33 + "]" * 33])
@@ -230,10 +230,10 @@ async def test_put_and_delete_obey_if_match(
     assert "If-Match" not in answer.headers
     stored = await fake.get("k")
     assert stored is not None
-    assert stored.value == b"1"
+    assert stored.raw == b"1"
     headers["If-Match"] = (await client.get("/gossip/data/k")).headers["ETag"]
     answer = await client.request(method, "/gossip/data/k", content="2", headers=headers)
     assert answer.is_success
     stored = await fake.get("k")
     assert stored is not None
-    assert stored.value == (b"2" if method == "PUT" else None)
+    assert stored.raw == (b"2" if method == "PUT" else None)

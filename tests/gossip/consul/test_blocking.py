@@ -141,7 +141,7 @@ async def test_index_increases_after_delete_or_new_value_with_same_version(
     [task] = await waiting(client, fake, "/v1/kv/k?raw")
     fake.hold(change)
     index = (changed := await task).headers[INDEX]
-    assert changed.content == (change.value or b"")
+    assert changed.content == (change.raw or b"")
     assert int(index) > NOW
     assert (await client.get(f"/v1/kv/k?raw&index={index}&wait=1ms")).headers[INDEX] == index
     fake.hold(Entry("k", NOW + 4, b"3"))

@@ -133,7 +133,7 @@ async def test_write_whose_commit_fails_is_rejected_and_neither_readable_nor_sen
 def awaiting_copies(event):
     """A script that commits each write but never replies, as if no peer had stored it yet."""
     if isinstance(event, WriteRequested):
-        return [Commit(event.request, tuple(Entry(it.key, 1, it.value) for it in event.writes))]
+        return [Commit(event.request, tuple(Entry(it.key, 1, it.raw) for it in event.writes))]
     return []
 
 

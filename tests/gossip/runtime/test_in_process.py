@@ -48,4 +48,4 @@ async def test_throttled_listing_excludes_writes_committed_while_it_waits() -> N
         await made.interface.batch([KeyWrite("a", b"2"), KeyWrite("b", b"2")])
         assert not firsts[-1].done()
         steps = await asyncio.gather(*firsts)
-        assert {entry.value for step in steps for entry in step} == {b"1"}
+        assert {entry.raw for step in steps for entry in step} == {b"1"}

@@ -27,7 +27,7 @@ async def test_write_replaces_earlier_large_write_that_is_still_queued(keys):
             node.write("last", large),
             node.batch([KeyWrite(key, b"1") for key in keys]),
         )
-        assert (await node.get("last")).value == b"1"
+        assert (await node.get("last")).raw == b"1"
     finally:
         await engine.finish()
 
@@ -46,7 +46,7 @@ async def test_single_write_replaces_earlier_batch_that_is_still_queued(size):
             node.write("d1", value),
             node.batch(batches[-1][1:] + batches[0][:1]),
         )
-        assert [(await node.get(key)).value for key in ("d0", "d1")] == [value, b"0"]
+        assert [(await node.get(key)).raw for key in ("d0", "d1")] == [value, b"0"]
     finally:
         await engine.finish()
 
@@ -144,7 +144,7 @@ async def test_ten_thousand_writes_behind_batch_keep_their_order(writers):
     assert len(writers.submitted) == 1
     outcomes = await writers.finish()
     assert [each for each in outcomes if isinstance(each, BaseException)] == []
-    assert [event.writes[0].value for event in writers.submitted[2:]] == values
+    assert [event.writes[0].raw for event in writers.submitted[2:]] == values
 
 
 @pytest.mark.parametrize("seed", range(10))
@@ -165,5 +165,5 @@ async def test_writes_of_each_key_keep_their_order_despite_cancellations(writers
     assert [task.result().result for task in tasks.values()] == [()] * len(tasks)
     writes = [write for event in writers.submitted for write in event.writes]
     for key in "abcdef":
-        numbers = [int(write.value) for write in writes if write.key == key]
+        numbers = [int(write.raw) for write in writes if write.key == key]
         assert numbers == sorted(numbers)

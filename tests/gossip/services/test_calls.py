@@ -202,7 +202,7 @@ async def test_a_thread_can_set_a_key(fake: FakeNode) -> None:
     entry = await asyncio.to_thread(services.set, "k", {"a": [1, 2.0, None, True, "é"]})
     assert entry.version == NOW
     assert await fake.get("k") == entry
-    assert entry.value == '{"a":[1,2,null,true,"é"]}'.encode()
+    assert entry.raw == '{"a":[1,2,null,true,"é"]}'.encode()
 
 
 async def test_a_thread_can_delete_a_key(fake: FakeNode) -> None:
@@ -213,7 +213,7 @@ async def test_a_thread_can_delete_a_key(fake: FakeNode) -> None:
 
 async def test_a_coroutine_in_the_nodes_event_loop_can_write(fake: FakeNode) -> None:
     entry = await services.aset("k", msgspec.Raw(b' {"a" : 1.0} '))
-    assert entry.value == b'{"a":1}'
+    assert entry.raw == b'{"a":1}'
     assert (await services.adelete("k")).deleted
 
 
@@ -258,7 +258,7 @@ async def test_a_value_that_contains_itself_is_refused(fake: FakeNode) -> None:
 
 
 async def test_value_nested_32_levels_deep_is_accepted(fake: FakeNode) -> None:
-    assert (await services.aset("k", nested(32))).value == b"[" * 32 + b"]" * 32
+    assert (await services.aset("k", nested(32))).raw == b"[" * 32 + b"]" * 32
 
 
 @pytest.mark.parametrize("key", ["", "a" * 513, "é" * 257, "\ud800"])

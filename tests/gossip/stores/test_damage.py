@@ -91,7 +91,7 @@ def damage(alias: str, change: str = "version = 1099511627781") -> None:
 @given(values)
 def test_intact_values_are_never_reported_as_damaged(value: object) -> None:
     entry = Entry("k", 1, normalise(encode(value), Limits()))
-    assert entry_from_row((*entry_to_row(entry), None)).value == entry.value
+    assert entry_from_row((*entry_to_row(entry), None)).raw == entry.raw
 
 
 def test_rows_with_old_number_formats_or_unusual_strings_are_not_damaged(either: str) -> None:
@@ -103,8 +103,8 @@ def test_rows_with_old_number_formats_or_unusual_strings_are_not_damaged(either:
     execute(either, "UPDATE gossip_entry SET checksum = NULL")
     found, damaged = start(either)
     assert (found, damaged) == (entries, ())
-    assert found[0].value == b"9007199254740992"
-    assert found[1].value == b"[1000000000000000000,1e-7,1e21]"
+    assert found[0].raw == b"9007199254740992"
+    assert found[1].raw == b"[1000000000000000000,1e-7,1e21]"
     assert [(each.origin, each.signature) for each in found[2:]] == [
         ("\x01\x00", None),
         (None, "c2ln"),

@@ -136,7 +136,7 @@ async def test_node_replies_to_write_only_after_commit(alias, monkeypatch):
         async with commit_paused(monkeypatch, start_write) as write:
             assert not write.done()
         await write
-        assert (await stored(alias))["k"].value == b"1"
+        assert (await stored(alias))["k"].raw == b"1"
 
 
 async def test_tombstone_is_saved_when_node_replies_to_delete(alias):

@@ -60,7 +60,7 @@ def test_keys_are_stored_byte_for_byte(either: str, key: str) -> None:
     others = [Entry(other, 1, b"0") for other in ("a", "b", "a\x00c")]
     upsert_entries(either, [*others, Entry(key, 1, b"1")])
     assert sorted(entry.key for entry in stored(either)) == sorted([key, "a", "b", "a\x00c"])
-    assert [entry.value for entry in stored(either) if entry.key == key] == [b"1"]
+    assert [entry.raw for entry in stored(either) if entry.key == key] == [b"1"]
 
 
 def test_upsert_keeps_winning_entry_in_either_order(either: str) -> None:

@@ -25,7 +25,7 @@ def test_services_use_memory_node_until_context_exits() -> None:
         services.set("k", [1])
         entry = services.get("k")
         assert entry is not None
-        assert entry.value == b"[1]"
+        assert entry.raw == b"[1]"
         assert services.ready().ready
         assert services.vitals().backlog == 0
     with pytest.raises(NoEngine):
@@ -64,7 +64,7 @@ def test_key_stays_writable_after_future_dated_write_in_nested_memory_node(
     with memory_node(), monkeypatch.context() as travelling:
         travelling.setattr(time, "time_ns", lambda: now() + YEAR)
         services.set("k", 2)
-    assert services.set("k", 3).value == b"3"
+    assert services.set("k", 3).raw == b"3"
 
 
 def test_entry_expiry_follows_patched_clock(

@@ -12,7 +12,7 @@ from gossip.testing import MemoryNode, override_entries
 
 
 def held() -> dict[str, bytes | None]:
-    return {entry.key: entry.value for entry in services.entries()}
+    return {entry.key: entry.raw for entry in services.entries()}
 
 
 @override_entries({"flags/dark": True, "limits": {"most": [1, 2.5, None]}})
@@ -25,7 +25,7 @@ def test_function_decorator_stores_python_values_as_json_entries() -> None:
 async def test_decorator_works_on_async_function(number: int) -> None:
     entry = await services.aget("a")
     assert entry is not None
-    assert entry.value == b"1"
+    assert entry.raw == b"1"
     await services.aset("b", number)
 
 

@@ -24,7 +24,7 @@ try:
     print(services.get("from a program").version == entry.version, len(services.members()))
     print([entry.key for entry in services.entries()], services.health().status, flush=True)
     if (child := os.fork()) == 0:
-        print(services.get("before").value, flush=True)
+        print(services.get("before").raw, flush=True)
         os._exit(0)
     os.waitpid(child, 0)
 except services.NoEngine:

@@ -231,7 +231,7 @@ class Subject:
 
     def value(self, key: str) -> bytes | None:
         entry = self.node.get(key)
-        return None if entry is None else entry.value
+        return None if entry is None else entry.raw
 
     def own(self) -> PeerRecord:
         """Return the node's own member descriptor."""

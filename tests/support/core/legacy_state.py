@@ -23,8 +23,8 @@ def state(*entries: Entry, count: int = 0, node_id: object = "p") -> bytes:
     data = {}
     for entry in entries:
         data[entry.key] = {"version": entry.version, "timestamp": entry.version}
-        if entry.value is not None:
-            data[entry.key]["value"] = json.loads(entry.value)
+        if entry.raw is not None:
+            data[entry.key]["value"] = json.loads(entry.raw)
     answer = {"nodeId": node_id, "version": count, "dataCount": len(data), "data": data}
     return json.dumps({"success": True, "state": answer}).encode()
 

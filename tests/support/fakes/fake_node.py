@@ -107,7 +107,7 @@ class FakeNode:
                 self._entries[key]
                 for key in sorted(self._entries)
                 if key.startswith(prefix) and key > after
-                if not (live and self._entries[key].value is None)
+                if not (live and self._entries[key].raw is None)
             ]
         )
 
@@ -222,7 +222,7 @@ class FakeNode:
         expires_at = None if write.lifetime is None else NOW + write.lifetime
         if write.lifetime == KEEP_EXPIRY:
             expires_at = None if stored is None else stored.expires_at
-        return Entry(write.key, version, write.value, expires_at, NOW, ME.node_id)
+        return Entry(write.key, version, write.raw, expires_at, NOW, ME.node_id)
 
     async def watch(
         self, interest: ChangeFilter, after: str | None, reader: asyncio.AbstractEventLoop

@@ -116,7 +116,7 @@ def writing(event: Event) -> list[Effect]:
     """A script for `ScriptedNode` that commits every write as version 1, and then replies."""
     match event:
         case WriteRequested(request=request, writes=writes):
-            return [Commit(request, tuple(Entry(each.key, 1, each.value) for each in writes))]
+            return [Commit(request, tuple(Entry(each.key, 1, each.raw) for each in writes))]
         case Committed(requests=requests):
             return [Reply(request, (Entry("k", 1, b"1"),)) for request in requests]
     return []

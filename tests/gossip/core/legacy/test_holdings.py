@@ -62,7 +62,7 @@ def test_local_writes_of_new_keys_are_not_sent_to_legacy_node_when_data_is_too_l
 def test_key_sent_before_size_limit_was_exceeded_still_receives_deletes() -> None:
     subject = Subject(legacy_state_bytes=BOUND)
     subject.legacy(1, "p")
-    effects = subject.write("k", b"1") + subject.write("large", LARGE.value) + subject.wait(0.1)
+    effects = subject.write("k", b"1") + subject.write("large", LARGE.raw) + subject.wait(0.1)
     assert pushed(effects, 1) == ["k"]
     assert pushed(subject.write("k", None) + subject.wait(0.1), 1) == ["k"]
 

@@ -86,7 +86,7 @@ def test_later_write_is_not_deleted_when_winner_of_version_tie_expires() -> None
     raising.receive(2, sync("p", one, other))
     raising.wait(70.0)
     [tombstone] = raising.node.entries()
-    assert (tombstone.version, tombstone.value) == (version + 2, None)
+    assert (tombstone.version, tombstone.raw) == (version + 2, None)
     writing.hold(one, other)
     writing.write("k", b"3")
     writing.joined(1, "a")

@@ -252,7 +252,7 @@ def test_health_lists_three_lost_members_and_counts_remainder() -> None:
 
 def test_health_caps_lost_since_timestamp_of_member_at_current_time() -> None:
     subject, said = listening(), death("x")
-    ahead = Entry("x", said.version, said.value, said.expires_at, 2**53 - 1)
+    ahead = Entry("x", said.version, said.raw, said.expires_at, 2**53 - 1)
     deliver_rows(subject, ahead)
     assert "since 2026-11-22" in subject.reasons()[0]
 

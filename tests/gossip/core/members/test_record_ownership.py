@@ -61,7 +61,7 @@ def test_record_signed_with_wrong_key_is_refused() -> None:
 @pytest.mark.parametrize("place", [0, 40, 86, 88, 89, 100, 200, -2, -1])
 def test_record_with_altered_byte_is_refused(place: int) -> None:
     member = row("x")
-    sealed = msgspec.json.decode(member.value or b"")
+    sealed = msgspec.json.decode(member.raw or b"")
     place %= len(sealed)
     changed = sealed[:place] + ("b" if sealed[place] != "b" else "c") + sealed[place + 1 :]
     refused(listening(), Entry("x", member.version, to_json(changed), None, WALL))
@@ -69,8 +69,8 @@ def test_record_with_altered_byte_is_refused(place: int) -> None:
 
 def test_signed_record_cannot_be_reused_for_other_id_or_incarnation() -> None:
     subject, member = listening(), row("x")
-    refused(subject, Entry("y", member.version, member.value, None, WALL))
-    refused(subject, Entry("x", member.version + 4, member.value, None, WALL))
+    refused(subject, Entry("y", member.version, member.raw, None, WALL))
+    refused(subject, Entry("x", member.version + 4, member.raw, None, WALL))
 
 
 @pytest.mark.parametrize("value", [None, b"5", b"null", b'""', b'"x"', b'{"nodeId":"x"}'], ids=str)
@@ -171,15 +171,15 @@ def test_failure_report_about_previously_unknown_node_is_accepted() -> None:
 
 def test_expiry_in_membership_entry_is_forbidden_for_live_member_and_required_otherwise() -> None:
     subject, member = listening(), row("x")
-    refused(subject, Entry("x", member.version, member.value, WALL + MINUTE, WALL))
+    refused(subject, Entry("x", member.version, member.raw, WALL + MINUTE, WALL))
     for verdict in (1, 2, 3):
-        refused(subject, Entry("x", member.version + verdict, member.value, None, WALL))
+        refused(subject, Entry("x", member.version + verdict, member.raw, None, WALL))
 
 
 def test_leave_announcement_is_refused_if_expiry_differs_from_signed_value() -> None:
     subject, member = listening(), row(record("x", left=WALL + GONE))
-    refused(subject, Entry("x", member.version, member.value, None, WALL))
-    refused(subject, Entry("x", member.version, member.value, WALL + 2 * MINUTE, WALL))
+    refused(subject, Entry("x", member.version, member.raw, None, WALL))
+    refused(subject, Entry("x", member.version, member.raw, WALL + 2 * MINUTE, WALL))
     deliver_rows(subject, member)
     assert subject.statuses()["x"] == "inactive"
 

@@ -93,7 +93,7 @@ def test_entry_round_trips(entry: Entry) -> None:
     copy = decode_entry(encode_entry(entry), LIMITS)
     assert copy == entry
     assert (copy.timestamp, copy.origin) == (entry.timestamp, entry.origin)
-    assert (copy.hash, copy.value) == (entry.hash, entry.value)
+    assert (copy.hash, copy.raw) == (entry.hash, entry.raw)
 
 
 @given(st.lists(entries, max_size=5), st.none() | st.integers(0, 255))

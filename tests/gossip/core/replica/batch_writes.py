@@ -13,5 +13,5 @@ def written(subject: Subject, *writes: KeyWrite | Entry) -> list[Effect]:
 
 def shown(effects: list[Effect]) -> list[tuple[str, bytes | None]]:
     return [
-        (each.entry.key, each.entry.value) for each in effects if isinstance(each, NotifyWatchers)
+        (each.entry.key, each.entry.raw) for each in effects if isinstance(each, NotifyWatchers)
     ]

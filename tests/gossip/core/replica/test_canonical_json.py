@@ -61,7 +61,7 @@ def test_reformatting_numbers_stored_by_older_release_does_not_change_entry_hash
     stored: bytes, today: bytes
 ) -> None:
     assert respelled(stored) == today
-    assert entry_from_row((*entry_to_row(Entry("k", 5, stored)), None)).value == today
+    assert entry_from_row((*entry_to_row(Entry("k", 5, stored)), None)).raw == today
     # Both spellings must compare equal, so that old and new releases find nothing to repair.
     earlier, later = Entry("k", 5, stored), Entry("k", 5, today)
     assert (earlier, earlier.hash, earlier.tag) == (later, later.hash, later.tag)

@@ -114,7 +114,7 @@ def test_a_pickle_has_only_the_fields_that_release_0_2_knows() -> None:
         (entry(value=b"false"), "<Entry key='k' data=False version=5>"),
         (entry(value=b"null", expires_at=9), "<Entry key='k' data=None version=5 expires_at=9>"),
         (entry(value=None), "<Entry key='k' deleted version=5>"),
-        (entry(value=b"{"), "<Entry key='k' value=b'{' version=5>"),
+        (entry(value=b"{"), "<Entry key='k' raw=b'{' version=5>"),
     ],
     ids=["value", "expiring null", "tombstone", "invalid JSON"],
 )

@@ -83,7 +83,7 @@ def test_overwritten_key_is_not_deleted_by_old_expiry() -> None:
     subject.hold(expiring())
     subject.write("k", b"2")
     subject.wait(65.0)
-    assert held(subject).value == b"2"
+    assert held(subject).raw == b"2"
 
 
 @pytest.mark.slow
@@ -144,7 +144,7 @@ def test_entry_with_timestamp_later_than_its_expiry_is_not_deleted_early() -> No
 def heard(effects: list[Effect]) -> list[bytes | None]:
     """Return the values that watchers are notified of. None stands for a delete."""
     fresh = (each for each in effects if not getattr(each, "notified", False))
-    return [each.entry.value for each in fresh if isinstance(each, NotifyWatchers | StoreEntry)]
+    return [each.entry.raw for each in fresh if isinstance(each, NotifyWatchers | StoreEntry)]
 
 
 def test_watchers_are_notified_once_at_expiry_time() -> None:

@@ -39,4 +39,4 @@ def test_key_that_reappears_after_clock_is_set_back_can_be_deleted_with_notifica
     for skew in 20_000, 0:
         subject.skew = skew
         subject.wait(2.0)
-    assert [entry.value for entry in notified(subject.write("k", None))] == [None]
+    assert [entry.raw for entry in notified(subject.write("k", None))] == [None]

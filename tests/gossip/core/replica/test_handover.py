@@ -110,7 +110,7 @@ def downloading(*restored: Entry) -> Subject:
     subject.joined(1, "p1", capabilities=CURRENT)
     subject.receive(1, exchange("", "root", root=root(100)))
     subject.receive(1, sync("p1", entry()))
-    assert (subject.node.catching_up, subject.value(entry().key)) == (True, entry().value)
+    assert (subject.node.catching_up, subject.value(entry().key)) == (True, entry().raw)
     return subject
 
 

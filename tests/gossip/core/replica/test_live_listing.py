@@ -22,10 +22,10 @@ def test_listings_match_linear_scan_after_any_changes(made, prefix, after):
         elif key in held and change == "forget":
             assert state.forget(held.pop(key))
         elif key in held:
-            assert not state.merge(Entry(key, 1, None if held[key].value else b"1"))
+            assert not state.merge(Entry(key, 1, None if held[key].raw else b"1"))
     wanted = [held[key] for key in sorted(held) if key.startswith(prefix) and key > after]
     assert list(state.entries(prefix, after)) == wanted
-    assert list(state.entries(prefix, after, live=True)) == [it for it in wanted if it.value]
+    assert list(state.entries(prefix, after, live=True)) == [it for it in wanted if it.raw]
 
 
 def test_live_listing_does_not_look_up_deleted_keys():

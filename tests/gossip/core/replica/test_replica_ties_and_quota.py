@@ -19,7 +19,7 @@ def test_local_write_that_wins_version_tie_is_republished_for_legacy_peer():
     subject.receive(1, sync("p", next(filter(ours.supersedes, rivals))))
     [republished] = stored(subject.commit(request))
     assert republished.version == ours.version + 1
-    assert republished.value == b"1"
+    assert republished.raw == b"1"
 
 
 @pytest.mark.parametrize(

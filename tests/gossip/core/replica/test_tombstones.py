@@ -340,7 +340,7 @@ def test_value_signed_by_key_owner_is_accepted_despite_discarded_unsigned_tombst
     subject.hold(Entry(key, WALL - 2 * DAY, None))
     subject.wait(2.0)
     # Pretend that every value has a valid signature from its owner, and that no tombstone does.
-    monkeypatch.setattr("gossip.core.replica.owned_keys._is_signed_by", lambda _, it, __: it.value)
+    monkeypatch.setattr("gossip.core.replica.owned_keys._is_signed_by", lambda _, it, __: it.raw)
     assert commits(subject.begin_batch(Entry(key, 1, b"1"))[1])
 
 

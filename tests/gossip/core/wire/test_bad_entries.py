@@ -74,7 +74,7 @@ def test_invalid_entry_is_counted_and_other_entries_are_applied(
     subject = Subject()
     subject.legacy(1, "p")
     send(subject, GOOD[0], bad, GOOD[1])
-    held = {entry.key: entry.value for entry in subject.node.entries()}
+    held = {entry.key: entry.raw for entry in subject.node.entries()}
     held.pop("filler", None)
     assert held == {"before": '"é \U0001f600"'.encode(), "after": b"1"}
     assert subject.refused.total() == 1

@@ -32,4 +32,4 @@ def test_entry_keeps_one_or_two_signatures(count):
 def test_malformed_signature_is_dropped_from_entry(signature):
     entry = decoded(signature)
     assert entry.signature is None
-    assert entry.value == b"1"
+    assert entry.raw == b"1"

@@ -104,7 +104,7 @@ def test_missing_or_invalid_timestamp_defaults_to_version() -> None:
 
 
 def test_received_values_are_normalised() -> None:
-    assert entry(value=[1.0, -0.0]).value == b"[1,0]"
+    assert entry(value=[1.0, -0.0]).raw == b"[1,0]"
     assert entry_fault(value="x" * LIMITS.value) == "value-size"
 
 

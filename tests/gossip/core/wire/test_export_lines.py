@@ -26,7 +26,7 @@ def test_invalid_line_raises_error_with_cause(line, message):
 
 @pytest.mark.parametrize(("field", "value"), [(b'"value":1', b"1"), (b'"deleted":true', None)])
 def test_line_with_value_or_deleted_is_decoded(field, value):
-    assert decode_line(b'{"key":"k","version":1,%b}' % field, Limits()).value == value
+    assert decode_line(b'{"key":"k","version":1,%b}' % field, Limits()).raw == value
 
 
 def test_number_of_unknown_fields_is_limited():

@@ -141,7 +141,7 @@ async def test_overview_includes_process_health_problems(subject: Subject) -> No
 async def test_read_after_write_returns_written_entry(node: NodeInterface) -> None:
     entry = (await node.write("k", b'{"a":1}')).result
     assert entry.key == "k"
-    assert entry.value == b'{"a":1}'
+    assert entry.raw == b'{"a":1}'
     assert await node.get("k") == entry
     assert await held(node) == [entry]
 
@@ -254,7 +254,7 @@ async def test_cancelled_write_does_not_affect_other_writes(
     await asyncio.wait((impatient,))
     subject.release()
     assert await node.get("k2") is None
-    assert (await node.write("k2", b"2")).result.value == b"2"
+    assert (await node.write("k2", b"2")).result.raw == b"2"
 
 
 async def test_concurrent_writes_all_succeed(node: NodeInterface) -> None:

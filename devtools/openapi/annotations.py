@@ -148,7 +148,6 @@ _BATCHED: Final = OpenApiResponse(
                 "Writes",
                 results=bodies.ResultSerializer(many=True),
                 copies=bodies.copies(),
-                warnings=bodies.warnings(),
             ),
             success(
                 "Entries",
@@ -156,7 +155,6 @@ _BATCHED: Final = OpenApiResponse(
                     help_text="The number of entries that were newer than this node's"
                 ),
                 copies=bodies.copies(),
-                warnings=bodies.warnings(),
             ),
             bodies.CheckedSerializer,
         ],
@@ -248,7 +246,7 @@ OPERATIONS: Final = {
         "messages",
         {
             202: OpenApiResponse(
-                success("Sent", sent=CountField(), warnings=bodies.warnings()),
+                success("Sent", sent=CountField()),
                 "The messages were accepted for sending",
             )
         }
@@ -262,14 +260,7 @@ OPERATIONS: Final = {
         "messages",
         _stream("ReplyEvents") | _UNREACHABLE,
         _SEND,
-        [
-            serializers.StreamQuerySerializer,
-            _header(
-                "Gossip-Warnings",
-                "The `warnings` list as JSON, if the node had to alter the value",
-                response=[200],
-            ),
-        ],
+        [serializers.StreamQuerySerializer],
         {"application/json": bodies.QuerySerializer},
         events.REPLIES,
         "Send a query, and stream its replies",

@@ -18,7 +18,6 @@ from gossip.core.replica.entries import MAX_VERSION
 from gossip.services import LIMITS, LONGEST_TTL, LONGEST_WAIT
 from gossip.utils.http_errors import HINTS, Effect
 
-WARNING_REASONS: Final = ("rounded", "repeated_name")
 ERROR_EFFECTS: Final = get_args(Effect)
 _REASONS: Final = ", ".join(f"`{reason}`" for reason in sorted(HINTS))
 
@@ -73,22 +72,6 @@ def copies() -> serializers.IntegerField:
     return serializers.IntegerField(min_value=1, required=False, help_text=text)
 
 
-class WarningSerializer(serializers.Serializer[Any]):
-    """A warning that the node accepted a value, but didn't keep it exactly as it was sent."""
-
-    key = serializers.CharField(required=False)
-    reason = serializers.ChoiceField(
-        WARNING_REASONS,
-        help_text="An integer beyond 2^53 was rounded, or an object had a duplicate key",
-    )
-    message = serializers.CharField()
-
-
-def warnings() -> Any:
-    """Return the `warnings` field of a response, which reports values that the node changed."""
-    return WarningSerializer(many=True, required=False)
-
-
 def _version(**kwargs: Any) -> serializers.IntegerField:
     return serializers.IntegerField(min_value=1, max_value=MAX_VERSION, **kwargs)
 
@@ -136,7 +119,6 @@ class UnconfirmedSerializer(_ExplainedSerializer):
     copies = serializers.IntegerField(
         min_value=1, help_text="The number of nodes known to have stored the write"
     )
-    warnings = warnings()
 
 
 class CopyingSerializer(serializers.Serializer[Any]):
@@ -187,7 +169,6 @@ class WrittenSerializer(serializers.Serializer[Any]):
         ),
     )
     copies = copies()
-    warnings = warnings()
 
 
 class BatchSetSerializer(WriteOptionsSerializer):

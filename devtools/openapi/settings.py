@@ -45,7 +45,6 @@ SPECTACULAR_SETTINGS = {
     "ENUM_NAME_OVERRIDES": {
         "MemberStatus": "gossip.api.serializers.MEMBER_STATUSES",
         "HealthStatus": "gossip.api.serializers.HEALTH_STATUSES",
-        "WarningReason": "devtools.openapi.bodies.WARNING_REASONS",
         "ErrorEffect": "devtools.openapi.bodies.ERROR_EFFECTS",
         "EndReason": "devtools.openapi.events.END_REASONS",
     },

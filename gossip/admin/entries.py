@@ -43,7 +43,7 @@ from gossip.services import dispatch
 from gossip.stores.damage import damaged_keys
 from gossip.stores.integrity import RowDamaged, entry_from_row
 from gossip.stores.row_scan import select_keys
-from gossip.utils.escaping import in_line, in_text, literal, visible
+from gossip.utils.escaping import in_text, literal, visible
 
 LISTED_VALUE_LENGTH: Final = 80
 """The number of characters of a value that the list displays."""
@@ -298,9 +298,7 @@ class EntryAdmin(GossipAdmin):
             return self._report_error(request, error)
 
     def save_model(self, request: HttpRequest, obj: EntryRow, form: Any, change: bool) -> None:
-        """Report the form's warnings. The form has already written the entry."""
-        for loss in form.lost:
-            messages.warning(request, in_line(loss.message))
+        """Report an unconfirmed write. The form has already written the entry."""
         if form.unconfirmed is not None:
             messages.warning(request, explain(form.unconfirmed))
         if not change:

@@ -2,7 +2,6 @@
 
 import json
 import time
-from collections.abc import Sequence
 from copy import copy
 from math import inf
 from typing import Any, Final
@@ -21,7 +20,7 @@ from gossip.core.errors import (
     WriteUnanswered,
     WriteUnconfirmed,
 )
-from gossip.core.replica.canonical_json import Loss, losses, normalise
+from gossip.core.replica.canonical_json import exact
 from gossip.core.replica.entries import Entry
 from gossip.models import EntryRow
 from gossip.utils.escaping import in_line, literal
@@ -90,8 +89,6 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
     """True if nothing was written because the entry already had the submitted value."""
     unconfirmed: WriteUnconfirmed | None = None
     """Set if the entry was written, but too few other nodes confirmed their copy."""
-    lost: Sequence[Loss] = ()
-    """Warnings that normalizing the JSON rounded an integer or dropped a duplicate object key."""
 
     class Meta:
         model = EntryRow
@@ -132,10 +129,9 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         elif not text.strip():
             raise forms.ValidationError(self.fields["value"].error_messages["required"])
         try:
-            normalized = normalise(text.encode(), services.LIMITS)
+            normalized = exact(text.encode(), services.LIMITS)
         except (EntryFault, UnicodeEncodeError) as fault:
             raise forms.ValidationError(explain_invalid(text, fault)) from None
-        self.lost = losses(text.encode(), normalized)
         return normalized.decode()
 
     def clean(self) -> dict[str, Any]:

@@ -12,13 +12,14 @@ from rest_framework.exceptions import ParseError
 
 from gossip import services
 from gossip.api import parsers, throttling
+from gossip.core.replica.canonical_json import refuse_repeated_names
 from gossip.services import LIMITS, EntryFault
 
 MAX_BATCH: Final = LIMITS.batch_bytes
 """The maximum size of a batch request's body, in bytes."""
 
 
-class BatchBody(msgspec.Struct, forbid_unknown_fields=True):
+class BatchBody(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     """The body of a batch request. It must have exactly one of `writes`, `entries` and `check`."""
 
     writes: list[msgspec.Raw] | None = None
@@ -46,7 +47,6 @@ class _InvalidTtl(EntryFault):
 
 class _Keyed(msgspec.Struct):
     key: str
-    value: msgspec.Raw = msgspec.Raw()
 
 
 _MALFORMED: Final = (msgspec.DecodeError, UnicodeDecodeError)
@@ -79,9 +79,10 @@ def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
     for index, text in enumerate(texts):
         try:
             parsed = _decode_write(text)
+            refuse_repeated_names(bytes(text), msgspec.json.encode(parsed))
             version = parsed.if_version
             only_if = None if version is msgspec.UNSET else parsers.at_version(version)
-        except (*_MALFORMED, ParseError) as error:
+        except (*_MALFORMED, ParseError, EntryFault) as error:
             problem = f"invalid `writes[{index}]`: {parsers.describe_error(error, _Write)}"
             fault = _InvalidTtl if parsers.is_about_ttl(error) else EntryFault
             raise fault("batch", problem, _key(text)) from None
@@ -92,14 +93,6 @@ def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
             ttl=parsed.lifetime,
             only_if=only_if,
         )
-
-
-def merged_values(lines: Iterable[msgspec.Raw]) -> Iterator[tuple[str, msgspec.Raw, None]]:
-    """Yield `(key, value, None)` for each imported entry that has a value, for `warnings_field`.
-
-    `lines` are lines of an export file, which `gossip.services` must already have validated.
-    """
-    return ((line.key, line.value, None) for line in map(_decode_keyed, lines) if line.value)
 
 
 def _key(text: msgspec.Raw) -> str | None:

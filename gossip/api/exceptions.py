@@ -14,7 +14,6 @@ from rest_framework.exceptions import (
     ValidationError,
 )
 
-from gossip.api import warnings
 from gossip.api.requests import ApiRequest
 from gossip.api.responses import failure
 from gossip.core.errors import (
@@ -154,8 +153,7 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
 def _fields(error: Exception) -> dict[str, object]:
     """Return the extra fields of an error response, such as `copies`, `key` and `reason`."""
     if isinstance(error, WriteUnconfirmed):
-        changed = error.field if isinstance(error, warnings.Unconfirmed) else {}
-        return {"copies": error.copies, **changed, "reason": "unconfirmed"}
+        return {"copies": error.copies, "reason": "unconfirmed"}
     fields: dict[str, object] = {}
     if isinstance(error, EntryFault | WriteRefused | OutOfScope) and error.key is not None:
         fields["key"] = error.key

@@ -19,7 +19,7 @@ from gossip.services import Gap, Message, Outgoing
 from gossip.utils import sse
 
 
-class _Message(msgspec.Struct, forbid_unknown_fields=True):
+class _Message(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     topic: str
     value: msgspec.Raw
     to: str | None = None

@@ -22,7 +22,7 @@ from rest_framework.exceptions import ParseError, UnsupportedMediaType
 
 from gossip.api.exceptions import BodyTooLarge, CompressedBody
 from gossip.api.throttling import pace_write
-from gossip.core.replica.canonical_json import depth_exceeds
+from gossip.core.replica.canonical_json import depth_exceeds, refuse_repeated_names
 from gossip.core.replica.entries import MAX_VERSION
 from gossip.core.spelling import suggestion
 from gossip.services import LIMITS, Absent, All, AtVersion, OneOf, Present, Simple
@@ -58,7 +58,7 @@ _half_pair = re.compile(
 ).match
 
 
-class WriteOptions(msgspec.Struct, kw_only=True):
+class WriteOptions(msgspec.Struct, kw_only=True, omit_defaults=True):
     """The options of a write, in the query or in the body of a `POST`."""
 
     ttl: int | float | msgspec.UnsetType = msgspec.UNSET
@@ -173,16 +173,20 @@ def text(request: HttpRequest) -> str:
 def decoded(text: bytes, decode: Callable[[bytes], T], *shapes: type[msgspec.Struct]) -> T:
     """Decode a body with a msgspec decoder, raising `ParseError` if it is invalid.
 
-    For a misspelt field, the error suggests a field name from the structs in `shapes`.
+    `shapes` are the structs that the whole body consists of, which must have `omit_defaults`. For a
+    misspelt field, the error suggests one of their names. A repeated field raises `EntryFault`.
     """
     try:
-        return decode(text)
+        parsed = decode(text)
+        if shapes:
+            refuse_repeated_names(text, msgspec.json.encode(parsed))
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         other = _InvalidWrite if WriteBody in shapes else ParseError
         parse_error = _InvalidTtl if is_about_ttl(error) else other
         raise parse_error(f"Invalid request body: {describe_error(error, *shapes)}") from None
     except RecursionError:
         raise ParseError(f"A value is nested deeper than {LIMITS.depth}") from None
+    return parsed
 
 
 def is_about_ttl(error: Exception) -> bool:

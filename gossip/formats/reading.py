@@ -7,7 +7,7 @@ version 1, and receive their real version when they are written.
 import json
 import re
 from base64 import b64decode
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from itertools import islice
@@ -17,11 +17,11 @@ import msgspec
 
 from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
-from gossip.core.replica.canonical_json import Reason, losses, normalise
+from gossip.core.replica.canonical_json import exact
 from gossip.core.replica.entries import Entry
 from gossip.core.wire import fields
 from gossip.core.wire.decoding import CAUSES
-from gossip.core.wire.export_lines import NO_VALUE, check_names, decode_line
+from gossip.core.wire.export_lines import NO_VALUE, check_names, decode_line, decode_members
 from gossip.formats import export
 from gossip.formats.detection import ACCEPTED_FORMATS, Format, recognize
 from gossip.formats.json_scanner import (
@@ -32,7 +32,6 @@ from gossip.formats.json_scanner import (
     Value,
     refuse,
 )
-from gossip.formats.keys import NamedKeys
 
 NumberedEntry: TypeAlias = tuple[int, Entry]
 """The number of the line on which an entry begins, and the entry."""
@@ -40,10 +39,6 @@ NumberedEntry: TypeAlias = tuple[int, Entry]
 _CHECK_FORMAT = "Check that --format matches the file"
 
 _has_surrogate = re.compile(r"[\ud800-\udfff]").search
-
-
-class _Fields(msgspec.Struct):
-    value: msgspec.Raw
 
 
 class Reader:
@@ -75,8 +70,6 @@ class Reader:
             self.format = known or recognize(self._scanner)
         self.left_out = Counter[str]()
         """Counts what was skipped because it can't be imported: Consul's folders and flags."""
-        self.changed = defaultdict[Reason, NamedKeys](NamedKeys)
-        """The keys whose values can't be stored exactly, grouped by reason, such as rounding."""
 
     def __iter__(self) -> Iterator[NumberedEntry]:
         read = {
@@ -236,8 +229,6 @@ class Reader:
         if entry.version > self._latest:
             problem = f"version {entry.version} is too far ahead of this machine's clock"
             _refuse_key(item, key, problem, "Check the clocks here and on the exporting node")
-        if entry.raw is not None:
-            self._note_losses(key, _value_text(key, item), entry.raw)
         return entry
 
     def _described(self, key: str, item: Value) -> Entry:
@@ -255,15 +246,9 @@ class Reader:
 
     def _value(self, key: str, item: Value, text: bytes) -> bytes:
         try:
-            value = normalise(text, self._limits)
+            return exact(text, self._limits)
         except EntryFault as fault:
             _refuse_key(item, key, str(fault))
-        self._note_losses(key, text, value)
-        return value
-
-    def _note_losses(self, key: str, text: bytes, value: bytes) -> None:
-        for loss in losses(text, value):
-            self.changed[loss.reason].add(key)
 
 
 @contextmanager
@@ -326,9 +311,9 @@ def _check_names(key: str, item: Value, *, strict: bool) -> None:
 
 def _value_text(key: str, item: Value) -> bytes:
     try:
-        return bytes(msgspec.json.decode(item.text, type=_Fields).value)
-    except (msgspec.DecodeError, RecursionError):
-        _refuse_key(item, key, CAUSES["entry"])
+        return bytes(decode_members(item.text.encode())["value"])
+    except EntryFault as fault:
+        _refuse_key(item, key, str(fault))
 
 
 def _consul_text(key: str, pair: dict[str, Any], item: Value) -> str:

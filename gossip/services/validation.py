@@ -1,11 +1,9 @@
 """Validates keys, topics, values, TTLs, conditions and copies. Raises `EntryFault`."""
 
-import inspect
 import math
 import operator
 import reprlib
 import sys
-import warnings
 from collections.abc import Iterable
 from collections.abc import Set as AbstractSet
 from datetime import date, time, timedelta
@@ -21,7 +19,7 @@ from django.utils.functional import Promise
 from gossip.core.errors import EntryFault
 from gossip.core.events import Copies
 from gossip.core.limits import Limits
-from gossip.core.replica.canonical_json import losses, normalise
+from gossip.core.replica.canonical_json import exact
 from gossip.core.replica.conditions import Absent, All, AtVersion, Condition, OneOf, Present, Simple
 from gossip.core.replica.entries import MAX_VERSION
 
@@ -151,15 +149,13 @@ def _with_advice(fault: EntryFault, advice: str) -> EntryFault:
 def value_text(value: object) -> bytes:
     """Return a Python object, or JSON wrapped in `msgspec.Raw`, as normalized JSON.
 
-    If an integer in a Python object has to be rounded, this issues a `RuntimeWarning`. There is no
-    warning for `msgspec.Raw`, because that JSON usually comes from an HTTP client. The API uses
-    `losses` to warn that client instead.
+    Raises `EntryFault` if the value is invalid, or wouldn't be read back as it was given.
     """
     if isinstance(value, msgspec.Raw):
-        return normalise(bytes(value), LIMITS)
+        return exact(bytes(value), LIMITS)
     given = _json(value)
     try:
-        text = normalise(given, LIMITS)
+        return exact(given, LIMITS)
     except EntryFault as fault:
         if fault.reason == "value-size":
             _with_advice(
@@ -168,14 +164,6 @@ def value_text(value: object) -> bytes:
                 " messages, or keep it in a file or a model and pass only a reference.",
             )
         raise
-    if losses(given, text):
-        # Leave the number out of the message. Python remembers every distinct warning message, so
-        # including it would leak memory.
-        _warn_caller(
-            "The value contains an integer beyond 2^53, which is rounded when it is stored. To"
-            " keep every digit, store it as a string."
-        )
-    return text
 
 
 def checked_seconds(argument: str, given: object) -> float:
@@ -297,14 +285,6 @@ def _is_simple(condition: object) -> bool:
         tags: object = condition.tags
         return isinstance(tags, _COLLECTIONS) and all(isinstance(tag, str) for tag in tags)
     return isinstance(condition, Absent | Present)
-
-
-def _warn_caller(message: str) -> None:
-    """Issue a warning that points to the first caller outside `gossip.services`."""
-    frame, level = inspect.currentframe(), 1
-    while frame is not None and frame.f_globals.get("__package__") == __package__:
-        frame, level = frame.f_back, level + 1
-    warnings.warn(message, RuntimeWarning, stacklevel=level)
 
 
 def _json(value: object) -> bytes:

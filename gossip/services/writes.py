@@ -81,8 +81,8 @@ def set(  # noqa: A001  (the word that users know)
     Args:
         key: The key to write, between 1 and 512 bytes in UTF-8.
         value: Any combination of `dict`, `list`, `str`, `int`, `float`, `bool` and `None`, up to
-            128 KiB as JSON. Integers above 2**53 may be rounded, with a `RuntimeWarning`. To pass
-            JSON that is already encoded, wrap it in `msgspec.Raw`.
+            128 KiB as JSON. An integer that would be rounded, such as a 64-bit ID, is refused. To
+            pass JSON that is already encoded, wrap it in `msgspec.Raw`.
         ttl: Expire the key after this many seconds. Each node compares the expiry time with its own
             clock. By default the key never expires, even if its previous value had a `ttl`.
         only_if: Write only if this condition is met, for example `Present()`. You can't combine it

@@ -74,21 +74,20 @@ def decoded(read: bytes, source: str) -> str:
 
 
 def parsed(text: str) -> Any:
-    """Parse JSON as a node would store it, and warn if that changes the value.
+    """Parse JSON as a node would store it, and refuse it if that changes the value.
 
-    Raises `Failure` if the value is invalid. We can't rely on the node's own warnings, because a
+    Raises `Failure` if the value is invalid. We can't rely on the node's own check, because a
     duplicate field name is lost when we parse the text, so the node never sees it.
     """
     # Imported here, because every command loads this module and only `--parse` needs these.
     from gossip.core.errors import EntryFault
     from gossip.core.limits import Limits
-    from gossip.core.replica.canonical_json import losses, normalise
+    from gossip.core.replica.canonical_json import exact
 
     try:
         # Parse with `json` first, because its errors include the line and column.
         value = json.loads(text)
-        given = text.encode()
-        kept = normalise(given, Limits())
+        exact(text.encode(), Limits())
     except EntryFault as fault:
         raise Failure(str(fault), ExitCode.USAGE) from fault
     except (ValueError, RecursionError) as error:
@@ -97,10 +96,7 @@ def parsed(text: str) -> Any:
             """ as in '{"on": true}'. To use the value as a plain string, omit --parse.""",
             ExitCode.USAGE,
         ) from error
-    lost = losses(given, kept)
-    for loss in lost:
-        print_stderr(loss.message)
-    return json.loads(kept) if lost else value
+    return value
 
 
 def as_json(value: object) -> str:

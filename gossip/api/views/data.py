@@ -19,7 +19,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from gossip import services
-from gossip.api import batches, parsers, scopes, throttling, warnings
+from gossip.api import batches, parsers, scopes, throttling
 from gossip.api.access_rules import AccessLevel
 from gossip.api.responses import (
     acknowledged,
@@ -143,24 +143,14 @@ class BatchView(NodeView):
         if batch.writes is None:
             require_unscoped(request)
             merged = await _merge(batch.entries or (), copies)
-            changed = warnings.warnings_field(batches.merged_values(batch.entries or ()))
-            return acknowledged(merged, newer=merged.result, **changed)
+            return acknowledged(merged, newer=merged.result)
         # Stop decoding as soon as the batch exceeds the maximum number of writes, because it will
         # be rejected anyway.
         writes = list(batches.writes(batch.writes[: services.LIMITS.batch_keys + 1]))
         for write in writes:
             require_right(request, "write", write.key)
-        try:
-            written = await abatch_counted(writes, copies)
-        except services.WriteUnconfirmed as error:
-            given = ((w.key, w.value, None) for w in writes if isinstance(w.value, msgspec.Raw))
-            raise warnings.Unconfirmed(error, warnings.warnings_field(given)) from None
-        changed = warnings.warnings_field(
-            (write.key, write.value, entry.raw)
-            for write, entry in zip(writes, written.result, strict=True)
-            if entry is not None and isinstance(write.value, msgspec.Raw)
-        )
-        return acknowledged(written, results=list(map(_result, writes, written.result)), **changed)
+        written = await abatch_counted(writes, copies)
+        return acknowledged(written, results=list(map(_result, writes, written.result)))
 
 
 class StateView(NodeView):
@@ -236,10 +226,7 @@ class AsideKeyView(NodeView):
 async def _set(
     key: str, given: msgspec.Raw, ttl: float | None, only_if: Condition | None, copies: object
 ) -> HttpResponseBase:
-    try:
-        written = await aset_counted(key, given, ttl, only_if, copies)
-    except services.WriteUnconfirmed as error:
-        raise warnings.Unconfirmed(error, warnings.warnings_field([(key, given, None)])) from None
+    written = await aset_counted(key, given, ttl, only_if, copies)
     entry = written.result
     fields: dict[str, Any] = {
         "message": f"Data set for key '{entry.key}'",
@@ -247,7 +234,6 @@ async def _set(
     }
     if entry.expires_at is not None:
         fields["expiresAt"] = entry.expires_at
-    fields |= warnings.warnings_field([(entry.key, given, entry.raw)])
     return acknowledged(written, status=201, **fields)
 
 
@@ -296,10 +282,6 @@ def _state_member(wall: int, entry: Entry) -> bytes:
 async def _merge(lines: Sequence[msgspec.Raw], copies: object) -> services.Written[int]:
     try:
         return await amerge_counted(lines, copies)
-    except services.WriteUnconfirmed as error:
-        raise warnings.Unconfirmed(
-            error, warnings.warnings_field(batches.merged_values(lines))
-        ) from None
     except services.WriteRefused as refusal:
         if refusal.reason != "clock" or refusal.key is None:
             raise

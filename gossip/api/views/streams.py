@@ -1,16 +1,14 @@
 """Views that stream server-sent events: changes of data and members, and user messages."""
 
-import json
 from collections.abc import AsyncIterator
-from typing import Any, ClassVar, cast
+from typing import ClassVar
 
-import msgspec
 from django.http import StreamingHttpResponse
 from django.http.response import HttpResponseBase
 from rest_framework.request import Request
 
 from gossip import services
-from gossip.api import events, messages, warnings
+from gossip.api import events, messages
 from gossip.api.access_rules import AccessLevel
 from gossip.api.responses import Prefetched, empty, failure, retry_response, success
 from gossip.api.scopes import require_right, rights_of
@@ -78,17 +76,12 @@ class MessagesView(NodeView):
                 require_right(request, "send", message.topic)
         if body.wait is None:
             await services.asend_many(body.messages)
-            return success(status=202, sent=len(body.messages), **_warnings(body))
+            return success(status=202, sent=len(body.messages))
         query = self.query.read(request)
         replies = messages.replies(
             body.messages[0], body.wait, query["heartbeat"], rights, beats=query["beats"]
         )
-        response = await event_stream(request, replies)
-        if response.streaming and (changed := _warnings(body)):
-            # Send the warnings in a header rather than as an event. A client might mistake an event
-            # for a reply, or close the stream before the event arrives.
-            response["Gossip-Warnings"] = json.dumps(changed["warnings"])
-        return response
+        return await event_stream(request, replies)
 
 
 async def event_stream(request: Request, stream: AsyncIterator[bytes]) -> HttpResponseBase:
@@ -107,9 +100,3 @@ async def event_stream(request: Request, stream: AsyncIterator[bytes]) -> HttpRe
             raise
         return retry
     return StreamingHttpResponse(Prefetched(first, stream), headers=HEADERS)
-
-
-def _warnings(sent: messages.SendBody) -> dict[str, Any]:
-    return warnings.warnings_field(
-        (None, cast("msgspec.Raw", each.value), None) for each in sent.messages
-    )

@@ -4,17 +4,18 @@ A value is sent and stored as compact JSON. Every incoming value passes through 
 result keeps its meaning through `JSON.parse` and `JSON.stringify`. Every node therefore computes
 the same RFC 8785 encoding, and the same hash.
 
-JavaScript rounds an integer beyond 2^53, and keeps only the last of two equal keys in an object.
-All nodes must hash the same value, so we do the same. `losses` finds these changes, so that the
-writer can be warned.
+JavaScript rounds every number to a double, and keeps only the last of two equal names in an object.
+All nodes must hash the same value, so we do the same with a value from a peer. A value from a
+client passes through `exact` instead, which refuses it if that would lose anything.
 """
 
 import json
 import re
 from collections import Counter
 from collections.abc import Callable
-from decimal import Decimal
-from typing import Any, Final, Literal, NamedTuple, TypeAlias
+from contextlib import suppress
+from decimal import ROUND_HALF_EVEN, ROUND_HALF_UP, Context, Decimal, InvalidOperation
+from typing import Any, Final, TypeAlias
 
 import msgspec
 import rfc8785
@@ -52,10 +53,8 @@ _maybe_shortened = re.compile(rb"\d(?:\.0|e1[6-9]|e20)(?!\d)").search
 # each byte is scanned only once.
 _brackets = re.compile(rb'"[^"\\]*+(?:\\.[^"\\]*+)*+(?:"|\\?\Z)|[\[\]{}]', re.DOTALL).finditer
 
-Reason: TypeAlias = Literal["rounded", "repeated_name"]
-
 _MAX_QUOTED_LENGTH: Final = 40
-"""The maximum number of characters of a number or an object key to quote in a warning."""
+"""The maximum number of characters of a number or a name to quote in an error."""
 _SAFE_DIGITS: Final = 15
 """A double can represent every integer with this many digits exactly."""
 
@@ -72,7 +71,16 @@ def _canonical_float(text: str) -> _Written:
     return _held(number) if 1e-4 <= abs(number) < 1e15 else msgspec.Raw(rfc8785.dumps(number))
 
 
+def _exact_float(text: str) -> _Written:
+    """Parse a float for storing, and raise `EntryFault` if it has more precision than a double."""
+    number: float = _decode(text)
+    if repr(number) != text and not _is_printed_from(number, text):
+        raise _inexact(f"the number {_cut(text)} would be rounded")
+    return _written(number)
+
+
 _decode_to_store = msgspec.json.Decoder(float_hook=lambda text: _written(_decode(text))).decode
+_decode_exactly = msgspec.json.Decoder(float_hook=_exact_float).decode
 _decode_to_hash = msgspec.json.Decoder(float_hook=_canonical_float).decode
 
 
@@ -82,13 +90,34 @@ def normalise(text: bytes, limits: Limits) -> bytes:
     Raises `EntryFault` with reason `depth`, `value-json` (malformed, NaN, lone surrogate, number
     out of range) or `value-size`.
     """
+    return _normalise(text, limits, _decode_to_store, parse)
+
+
+def exact(text: bytes, limits: Limits) -> bytes:
+    """Normalize a client's value, unless it wouldn't be read back as it was sent.
+
+    Raises `EntryFault` as `normalise` does, and with reason `value-inexact` for a number that would
+    be rounded or a name that is repeated in an object.
+    """
+    compact = _normalise(text, limits, _decode_exactly, _parse_exactly)
+    if compact != text:
+        refuse_repeated_names(text, compact)
+    return compact
+
+
+def _normalise(
+    text: bytes,
+    limits: Limits,
+    decode: Callable[[bytes], Any],
+    parse_slowly: Callable[[bytes], JSON],
+) -> bytes:
     if _is_plain_string(text) and len(text) <= limits.value:
         parse(text)
         return _trimmed(text)
     if depth_exceeds(text, limits.depth):
         raise EntryFault("depth", f"the value is nested deeper than {limits.depth}")
-    compact = _with_safe_integers(text, _decode_to_store, _encode)
-    compact = compact or _encode(_with_numbers(parse(text), _written))
+    compact = _with_safe_integers(text, decode, _encode)
+    compact = compact or _encode(_with_numbers(parse_slowly(text), _written))
     if len(compact) > limits.value and _maybe_beyond_safe(compact):
         # Writing large numbers in full must not push a value such as `[1e20,1e20,…]` over the size
         # limit, so fall back to exponent notation.
@@ -212,59 +241,60 @@ def _written(number: _Held) -> _Written:
     return held
 
 
-class Loss(NamedTuple):
-    """A way in which `normalise` loses information: rounding, or dropping a duplicate object key.
-
-    The message describes the first occurrence in the value.
-    """
-
-    reason: Reason
-    message: str
+def _parse_exactly(text: bytes) -> JSON:
+    """Like `parse`, but raise `EntryFault` if storing the value would change one of its numbers."""
+    value = parse(text)
+    json.loads(text, parse_int=_check_integer, parse_float=_exact_float)
+    return value
 
 
-def losses(given: bytes, normalised: bytes | None = None) -> list[Loss]:
-    """Report whether `normalise` rounds an integer or drops a duplicate key in a valid value.
-
-    The result has at most one `Loss` for each of these two reasons. Other changes, such as the
-    rounding of a long decimal fraction, aren't reported.
-
-    Pass the result of `normalise` as `normalised` if you have it, because that can avoid parsing
-    the value again.
-    """
-    if given == normalised or not (_may_round(given) or _may_repeat(given, normalised)):
-        return []
-    rounded: list[str] = []
-    repeated: list[str] = []
-
-    def integer(digits: str) -> None:
-        if is_rounded(digits):
-            rounded.append(digits)
-
-    def members(pairs: list[tuple[str, object]]) -> None:
-        if len(dict(pairs)) < len(pairs):
-            counts = Counter(name for name, _ in pairs)
-            repeated.extend(name for name, count in counts.items() if count > 1)
-
-    json.loads(given, parse_int=integer, object_pairs_hook=members)
-    found = []
-    if rounded:
-        stored = f"{_stored(rounded[0]):f}"
-        what = f"The integer {_cut(rounded[0])} was rounded to {_cut(stored)}{_and_more(rounded)}"
-        found.append(Loss("rounded", f"{what}: write integers beyond 2^53 as text"))
-    if repeated:
-        what = f"The name {_cut(repeated[0])!r} is repeated in an object{_and_more(repeated)}"
-        found.append(Loss("repeated_name", f"{what}: only its last value was kept"))
-    return found
+def _check_integer(digits: str) -> None:
+    # Some integers above 2^53 survive, such as 10^18 and whatever JavaScript prints.
+    if len(digits) <= _SAFE_DIGITS:
+        return
+    if abs(number := float(digits)) >= _EXPONENT_FROM:
+        raise _inexact(f"the integer {_cut(digits)} would be read back as a float")
+    if Decimal(repr(number)) != int(digits):
+        raise _inexact(f"the integer {digits} would be rounded")
 
 
-def is_rounded(digits: str) -> bool:
-    """Whether storing this integer changes it. Some integers above 2^53, such as 10^18, survive."""
-    return len(digits) > _SAFE_DIGITS and _stored(digits) != Decimal(digits)
-
-
-def _stored(digits: str) -> Decimal:
+def _is_printed_from(number: float, text: str) -> bool:
+    """Whether `text` is the double's shortest form, or the double rounded to the digits given."""
+    try:
+        given = Decimal(text)
+    except InvalidOperation:  # The exponent is too long.
+        return False
     # Like JavaScript, `repr` writes the shortest digits that identify the double.
-    return Decimal(repr(float(digits)).removesuffix(".0"))
+    if given == Decimal(repr(number)):
+        return True
+    # At a tie, C and Python round to the even digit, but Java and JavaScript round away from zero.
+    digits = len(given.as_tuple().digits)
+    roundings = (Context(digits, each) for each in (ROUND_HALF_EVEN, ROUND_HALF_UP))
+    return any(context.create_decimal_from_float(number) == given for context in roundings)
+
+
+def _inexact(problem: str) -> EntryFault:
+    return EntryFault("value-inexact", f"{problem}, so send it as a string")
+
+
+def refuse_repeated_names(given: bytes, kept: bytes) -> None:
+    """Raise `EntryFault` if an object in the JSON text `given` has the same name twice.
+
+    `kept` is the text after parsing and encoding it again. Parsing drops a repeated name with its
+    colon, so equal numbers of colons make it unnecessary to parse the text a second time. An
+    escaped colon could hide the difference.
+    """
+    if given.count(b":") != kept.count(b":") or b"\\u003a" in given or b"\\u003A" in given:
+        # Leave invalid JSON to the caller's own checks.
+        with suppress(ValueError, RecursionError):
+            json.loads(given, parse_int=str, object_pairs_hook=_check_names)
+
+
+def _check_names(pairs: list[tuple[str, object]]) -> None:
+    if len(dict(pairs)) < len(pairs):
+        [(name, _)] = Counter(name for name, _ in pairs).most_common(1)
+        problem = f"an object has the name {_cut(name)!r} twice, so one of its values would be lost"
+        raise EntryFault("value-inexact", problem)
 
 
 def _may_round(given: bytes) -> bool:
@@ -277,22 +307,5 @@ def _may_round(given: bytes) -> bool:
     return _has_large_integer(b"".join(parts[::2])) is not None
 
 
-def _may_repeat(given: bytes, normalised: bytes | None) -> bool:
-    """Return whether an object in this value may contain a duplicate key.
-
-    Parsing drops duplicates, so the re-encoded value has fewer colons. An escaped colon could hide
-    that difference, so it also counts as a possible duplicate.
-    """
-    colons = given.count(b":")
-    if colons <= 1:
-        return False
-    kept = normalised or msgspec.json.encode(msgspec.json.decode(given))
-    return colons != kept.count(b":") or b"\\u003a" in given or b"\\u003A" in given
-
-
 def _cut(text: str) -> str:
     return text if len(text) <= _MAX_QUOTED_LENGTH else f"{text[:_MAX_QUOTED_LENGTH]}..."
-
-
-def _and_more(cases: list[str]) -> str:
-    return f" (and {len(cases) - 1:,} more)" if len(cases) > 1 else ""

@@ -2,7 +2,7 @@
 
 This is stricter than decoding an entry from a peer, because a person may have edited the line. An
 entry without a `value` must have `"deleted": true`, and a field name that looks like a misspelling
-is rejected.
+is rejected. So is a value that would be rounded.
 """
 
 from collections.abc import Collection
@@ -12,6 +12,7 @@ import msgspec
 
 from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
+from gossip.core.replica.canonical_json import exact, refuse_repeated_names
 from gossip.core.replica.entries import Entry
 from gossip.core.spelling import closest_match, suggestion
 from gossip.core.wire.decoding import CAUSES, decode_entry
@@ -28,16 +29,27 @@ _decode_members = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 def decode_line(line: bytes, limits: Limits) -> Entry:
     """Parse and normalize one entry. Raises `EntryFault` with a message that says what to fix."""
-    try:
-        members = _decode_members(line)
-    except MALFORMED as error:
-        raise EntryFault("entry", f"it is no valid JSON object: {error}") from None
+    members = decode_members(line)
     check_names(members)
     if bytes(members.get("key", b""))[:1] != b'"':
         raise EntryFault("entry", CAUSES["key"])
     if "value" not in members and bytes(members.get("deleted", b"")) != b"true":
         raise EntryFault("entry", NO_VALUE)
-    return decode_entry(line, limits)
+    entry = decode_entry(line, limits)
+    # An export has normalized values, so only an edited one needs this check.
+    if entry.raw is not None and entry.raw != (given := bytes(members["value"])):
+        exact(given, limits)
+    return entry
+
+
+def decode_members(text: bytes) -> dict[str, msgspec.Raw]:
+    """Return the fields of a JSON object. Raises `EntryFault`, also if a name is repeated."""
+    try:
+        members = _decode_members(text)
+    except MALFORMED as error:
+        raise EntryFault("entry", f"it is no valid JSON object: {error}") from None
+    refuse_repeated_names(text, msgspec.json.encode(members))
+    return members
 
 
 def check_names(names: Collection[str], *, strict: bool = False) -> None:

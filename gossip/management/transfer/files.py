@@ -19,7 +19,7 @@ from gossip.formats.json_scanner import ArchiveFault
 from gossip.formats.reading import Reader
 from gossip.formats.spool import Spool
 from gossip.management.transfer.options import STDIO, Options
-from gossip.management.transfer.plan import ImportPlan, Progress, warn_of_changes
+from gossip.management.transfer.plan import ImportPlan, Progress
 from gossip.stores.files import sync, sync_path
 from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
 from gossip.stores.location import SQLITE_FILE
@@ -117,7 +117,6 @@ def _of_text(parts: Iterable[bytes], options: Options, spool: Spool) -> ImportPl
     for line, entry in Progress("read").through(reader):
         plan.add(entry, line)
     plan.left_out.update(reader.left_out)
-    warn_of_changes(reader.changed)
     return plan
 
 

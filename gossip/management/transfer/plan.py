@@ -3,11 +3,10 @@
 import sys
 import time
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from typing import Final, TypeVar
 
 from gossip.core.errors import GossipError
-from gossip.core.replica.canonical_json import Reason
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.owned_keys import owner_of
 from gossip.formats.keys import NamedKeys, counted
@@ -19,10 +18,6 @@ PROGRESS_INTERVAL: Final = 1.0
 """The minimum number of seconds between progress messages."""
 _ENDED: Final = "deleted or expired keys"
 _OWNED: Final = "keys that only their own node may write"
-_LOSSES: Final[dict[Reason, str]] = {
-    "rounded": "integers beyond 2^53 are rounded, unless you put them in quotes",
-    "repeated_name": "if a JSON object has duplicate names, only the last value is kept",
-}
 
 T = TypeVar("T")
 
@@ -211,9 +206,3 @@ class ImportPlan:
         if self._kept:
             notes.insert(0, f"skipped {self._kept:,} that have a value: see --overwrite")
         return notes
-
-
-def warn_of_changes(changed: Mapping[Reason, NamedKeys]) -> None:
-    """Print a warning that names keys whose values a node can't store exactly."""
-    for reason, keys in changed.items():
-        sys.stderr.write(f"gossipnode: warning: {_LOSSES[reason]}. This affects {keys}.\n")

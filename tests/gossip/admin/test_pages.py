@@ -287,14 +287,17 @@ def test_member_list_shows_tags_and_searches_by_tag(client: Client, fake: FakeNo
     assert re.findall(r'class="tag">(.*?)<', page) == ["role=signer", "note=&lt;b&gt;"]
 
 
-def test_value_with_rounded_number_and_duplicate_key_is_saved_with_warnings(
-    client: Client, fake: FakeNode
+@pytest.mark.parametrize(
+    ("value", "error"),
+    [("9007199254740993", "would be rounded"), ('{"<b>": 1, "<b>": 2}', "&lt;b&gt;&#x27; twice")],
+)
+def test_value_that_would_change_is_refused(
+    client: Client, fake: FakeNode, value: str, error: str
 ) -> None:
-    form = {"key": "k", "value": '{"<b>": 1, "<b>": 9007199254740993}', "seen": "0"}
-    page = client.post("/admin/gossip/entryrow/add/", form, follow=True).content.decode()
-    rounded, repeated = re.findall(r'<li class="warning">(.*?)</li>', page)
-    assert "9007199254740993 was rounded to 9007199254740992" in rounded
-    assert "&lt;b&gt;&#x27; is repeated" in repeated
+    form = {"key": "k", "value": value, "seen": "0"}
+    page = client.post("/admin/gossip/entryrow/add/", form).content.decode()
+    assert error in re.findall(r'class="errorlist".*?<li>(.*?)</li>', page)[0]
+    assert "k" not in fake._entries
 
 
 def test_under_replicated_write_shows_warning_and_is_recorded_in_admin_log(

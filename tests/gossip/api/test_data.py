@@ -145,15 +145,6 @@ async def test_every_json_value_can_be_written(
     assert await fake.get("k") is not None
 
 
-async def test_last_duplicate_json_field_wins(client: httpx.AsyncClient, fake: FakeNode) -> None:
-    answer = await post(client, '{"key":"a","value":1,"key":"b","value":{"x":1,"x":2}}')
-    assert answer.status_code == 201
-    assert await fake.get("a") is None
-    stored = await fake.get("b")
-    assert stored is not None
-    assert stored.raw == b'{"x":2}'
-
-
 @pytest.mark.parametrize(
     "text",
     [

@@ -109,9 +109,7 @@ async def test_allowed_origin_gets_cors_headers(
     answer = await client.get(path, headers={"Origin": APP})
     assert answer.headers["Access-Control-Allow-Origin"] == APP
     exposed = answer.headers["Access-Control-Expose-Headers"]
-    assert exposed == (
-        "Age, ETag, Expires-At, Gossip-Stale, Gossip-Warnings, Retry-After, X-Consul-Index"
-    )
+    assert exposed == ("Age, ETag, Expires-At, Gossip-Stale, Retry-After, X-Consul-Index")
     assert answer.headers["Vary"] == "Origin"
 
 

@@ -68,8 +68,10 @@ import asyncio, io, json, sys, django
 django.setup()
 from django.core.management import call_command
 from django.test import AsyncClient
+from django.test.utils import setup_test_environment
 from gossip.runtime import registry
 from tests.support.fakes.fake_node import NOW, FakeHandle, FakeNode
+setup_test_environment()
 
 async def ask(lines):
     fake = FakeNode()

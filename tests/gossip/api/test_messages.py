@@ -1,7 +1,6 @@
 """Tests of `/gossip/messages`: sending, listening, queries, and access control."""
 
 import asyncio
-import json
 import time
 from typing import Any
 
@@ -100,31 +99,6 @@ async def test_a_listener_learns_that_the_node_stops(fake: FakeNode) -> None:
         fake.listeners.close()
         await until(lambda: listener.ended)
     assert listener.events[-1].data["reason"] == "stopping"
-
-
-async def test_a_sender_is_warned_of_a_rounded_integer(client: httpx.AsyncClient) -> None:
-    response = await client.post(PATH, json=NEWS | {"value": 2**53 + 1})
-    assert (response.status_code, len(response.json()["warnings"])) == (202, 1)
-
-
-@pytest.mark.parametrize(
-    ("value", "reasons"),
-    [
-        ("1", []),
-        ("9007199254740993", ["rounded"]),
-        ('{"\\n\x7f€":1,"\\n\x7f€":9007199254740993}', ["rounded", "repeated_name"]),
-    ],
-)
-async def test_query_response_header_warns_about_rounded_integers_and_duplicate_json_keys(
-    client: httpx.AsyncClient, value: str, reasons: list[str]
-) -> None:
-    body = f'{{"topic":"t","wait":0.01,"value":{value}}}'
-    response = await client.post(PATH, content=body, headers={"Content-Type": "application/json"})
-    header = response.headers.get("Gossip-Warnings", "[]")
-    assert header.isascii()
-    assert header.isprintable()
-    assert [each["reason"] for each in json.loads(header)] == reasons
-    assert [event.kind for event in named(response.content)] == ["end"]
 
 
 async def test_messages_do_not_appear_in_change_event_stream(

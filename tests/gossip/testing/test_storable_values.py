@@ -1,7 +1,6 @@
 """Checks the table under "Which values you can store" in docs/django/state.md."""
 
 import re
-import warnings
 from base64 import b64encode
 from collections.abc import Callable, Iterator
 from datetime import UTC, date, datetime, time, timedelta
@@ -34,7 +33,7 @@ SAMPLES: dict[str, list[object]] = {
     "`tuple`": [(1, 2)],
     "`set`": [{1, 2}],
     "Dictionary with keys that aren't strings": [{42: "gold"}],
-    "Integer beyond ±(2^53 − 1)": [2**53 + 1, -(2**53) - 1, 2**70 + 1],
+    "Integer that would be rounded": [2**53 + 1, -(2**53) - 1, 2**70 + 1],
     "Whole float, such as `2.0`": [2.0],
     "Infinity, NaN": [inf, nan],
     "`TextChoices` member": [Size.SMALL],
@@ -54,18 +53,13 @@ def documented_rows() -> dict[str, list[str]]:
 
 def outcome(write: Callable[[object], object], read: Callable[[], object], value: object) -> str:
     """Write a value, read it back, and describe the result in the table's words."""
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always", RuntimeWarning)
-        try:
-            write(value)
-        except (services.EntryFault, TypeError) as error:
-            return f"`{type(error).__name__}`"
+    try:
+        write(value)
+    except (services.EntryFault, TypeError) as error:
+        return f"`{type(error).__name__}`"
     result = read()
     if repr(result) == repr(value):
         return "Unchanged"
-    if any(warning.category is RuntimeWarning for warning in caught):
-        assert result == pytest.approx(value)
-        return "**Rounded**, with a `RuntimeWarning`"
     if isinstance(value, dict):
         assert result == {str(name): each for name, each in value.items()}
         return "**Keys become strings**"

@@ -52,18 +52,24 @@ def export_of(*entries: dict[str, Any]) -> list[Any]:
 
 
 @pytest.mark.parametrize("form", ["export", "list", "object"])
-def test_import_warns_about_rounded_integers_and_duplicate_fields(
-    run: Run, node: NodeProcess, form: str
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [("9007199254740993", "as a string"), ('{"a": 1, "a": 2}', "'a' twice"), ('1, "value": 2', "")],
+)
+def test_import_refuses_value_that_would_change(
+    run: Run, node: NodeProcess, form: str, text: str, cause: str
 ) -> None:
-    values = {f"{form}/big": 2**53 + 1, f"{form}/twice": {"a": 1, "b": 2}, f"{form}/fine": 10**18}
+    values = {"inexact/fine": 10**18, "inexact/bad": "HERE"}
     entries = [{"key": key, "value": value, "version": 5} for key, value in values.items()]
     file = Path(saved(*{"export": export_of(*entries), "list": entries, "object": [values]}[form]))
-    file.write_text(file.read_text().replace('"b"', '"a"'))
+    if form == "object":
+        text = text.replace('"value"', '"inexact/bad"')
+    file.write_text(file.read_text().replace('"HERE"', text))
     ended = run("import", str(file), "--url", url(node))
-    rounded, repeated, _result = ended.errors.splitlines()
-    assert ended.code == ExitCode.DONE
-    assert rounded.endswith(f"you put them in quotes. This affects 1 key ('{form}/big').")
-    assert repeated.endswith(f"only the last value is kept. This affects 1 key ('{form}/twice').")
+    assert ended.code != ExitCode.DONE
+    assert cause in ended.errors
+    assert "'inexact/bad'" in ended.errors
+    assert node.client.data("inexact/") == {}
 
 
 def test_merge_with_far_future_version_raises_bad_request(node: NodeProcess) -> None:

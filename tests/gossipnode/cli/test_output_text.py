@@ -70,21 +70,19 @@ def test_exports_and_file_errors_are_escaped_on_terminal_but_not_in_pipe(node, t
 
 @pytest.mark.slow
 @pytest.mark.parametrize("command", [["set"], ["send"], ["ask", "--wait", "0.1"]])
-def test_parse_warns_once_about_rounding_and_duplicate_field(
-    script: Script, command: list[str]
-) -> None:
-    errors = script(*command, "changed", "--parse", '{"a": 1, "a": 9007199254740993}').errors
-    assert errors.count("9007199254740993 was rounded to 9007199254740992") == 1
-    assert errors.count("The name 'a' is repeated") == 1
+def test_parse_refuses_repeated_name(script: Script, command: list[str]) -> None:
+    ended = script(*command, "changed", "--parse", '{"a": 1, "a": 2}')
+    assert ended.code == 2
+    assert "'a' twice" in ended.errors
 
 
-def test_parsed_value_is_normalized_like_stored_value(capsys: pytest.CaptureFixture[str]) -> None:
+def test_parse_keeps_exact_value() -> None:
     assert parsed('{"a": 1.5, "b": "9007199254740993"}') == {"a": 1.5, "b": "9007199254740993"}
-    assert capsys.readouterr().err == ""
-    assert parsed('{"a": 1, "a": 9007199254740993}') == {"a": 2**53}
 
 
-@pytest.mark.parametrize("text", ['{"a": NaN, "a": 1}', '"\udc80"', "1e999", "9" * 400])
+@pytest.mark.parametrize(
+    "text", ['{"a": NaN, "a": 1}', '"\udc80"', "1e999", "9" * 400, "1.000000000000000001"]
+)
 def test_parse_rejects_values_that_nodes_cannot_store(text: str) -> None:
     with pytest.raises(Failure):
         parsed(text)

@@ -74,7 +74,7 @@ def test_every_node_makes_the_same_tombstone_for_an_expired_key() -> None:
     other.hold(entry)
     other.wait(3.0)
     one.wait(65.0)
-    for field in ("version", "value", "expires_at", "timestamp", "origin", "hash"):
+    for field in ("version", "raw", "expires_at", "timestamp", "origin", "hash"):
         assert getattr(held(one), field) == getattr(held(other), field)
 
 

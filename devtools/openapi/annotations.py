@@ -89,7 +89,7 @@ _KEY: Final = OpenApiParameter(
     "key",
     {"type": "string", "minLength": 1, "maxLength": LIMITS.key},
     "path",
-    description=f"The key, 1 to {LIMITS.key} bytes, percent-encoded. One trailing slash is ignored",
+    description=f"The key, 1 to {LIMITS.key} bytes, percent-encoded. A final slash must be `%2F`",
 )
 _CONDITIONS: Final = (
     _header(

@@ -9,10 +9,10 @@ SPECTACULAR_SETTINGS = {
     "TITLE": "gossipnode",
     "DESCRIPTION": (
         "gossipnode lets services find each other, monitor each other and share a replicated"
-        " key-value store. Any node accepts reads and writes. Every path works with or without a"
-        " trailing slash, and every `GET` endpoint also accepts `HEAD`. If an endpoint has two"
-        " kinds of response, the path with the slash describes the second, so that generated"
-        " clients have one type for each."
+        " key-value store. Any node accepts reads and writes. Every path without a key, name or"
+        " ID works with or without a trailing slash, and every `GET` endpoint also accepts `HEAD`."
+        " If an endpoint has two kinds of response, the path with the slash describes the second,"
+        " so that generated clients have one type for each."
     ),
     "LICENSE": {"name": "MIT", "identifier": "MIT"},
     "TAGS": [

@@ -11,13 +11,13 @@ always needs a token, even on a loopback node that accepts JSON writes without o
 
 import re
 from collections.abc import Callable, Mapping
-from itertools import islice
+from posixpath import normpath
 from typing import Any, Final, TypeAlias, TypeVar
 from urllib.parse import parse_qsl, quote, unquote_to_bytes
 
 import msgspec
 from django.conf import settings
-from django.http import HttpRequest
+from django.http import HttpRequest, UnreadablePostError
 from rest_framework.exceptions import ParseError, UnsupportedMediaType
 
 from gossip.api.exceptions import BodyTooLarge, CompressedBody
@@ -47,7 +47,8 @@ CopiesField: TypeAlias = int | float | str | msgspec.UnsetType
 _is_count = re.compile(r"[0-9]{1,18}").fullmatch
 _unknown_field = re.compile(r"unknown field `([^`]*)`").search
 _find_etags = re.compile(r'"([0-9]+-[0-9a-f]{8})(?:-[^"]*)?"').findall
-_unit = re.compile(rb"%[0-9A-Fa-f]{2}|.", re.DOTALL).finditer
+_has_dot_segment = re.compile(r"/\.\.?(/|\Z)").search
+_find_high_escapes = re.compile(r"(?:%[89A-F][0-9A-F])+").findall
 # Finds the first unpaired surrogate escape in JSON text, skipping plain text, complete pairs and
 # other escapes. The atomic group works around a bug in early releases of Python 3.11, where `*+`
 # reports the wrong end position after a failed repetition.
@@ -101,25 +102,100 @@ class _InvalidWrite(ParseError):
     )
 
 
-def key_in_path(request: HttpRequest, decoded: str) -> str:
+class _AlteredPath(ParseError):
+    default_detail = "The proxy has merged slashes or resolved dots in the path, so the key is lost"
+    hint = "Send the request to the node's own port, or use a proxy that leaves the path unchanged."
+
+
+class _NoRawPath(ParseError):
+    hint = (
+        "Use a server that reports the path as it was sent, such as gunicorn or Daphne. To write or"
+        " delete the key here, use POST /gossip/batch."
+    )
+
+
+class _IncompleteBody(ParseError):
+    default_detail = "The body is incomplete"
+    hint = "Send the request again, with a Content-Length header and without an upgrade to HTTP/2."
+
+
+def key_in_path(request: HttpRequest, decoded: str, *, keep_slash: bool = False) -> str:
     """Return the key at the end of the URL path. `decoded` is the key that the URLconf captured.
 
     The server has already percent-decoded that path, which turns `%2F` into a slash and alters
-    invalid UTF-8. So extract the key from the raw path instead. One unencoded trailing slash is not
-    part of the key.
+    invalid UTF-8. So compare it with the raw path, and raise `ParseError` if the key is in doubt.
+
+    An unencoded final slash may or may not be meant as part of the key. It is refused, unless
+    `keep_slash` is true.
     """
-    scope = getattr(request, "scope", {})
-    raw: bytes = scope.get("raw_path") or quote(request.path).encode()
-    before = request.path[: len(request.path) - len(decoded)]
-    start = len(before.encode())
-    if b"%" in raw[:start]:
-        # An escape such as `%20` takes three bytes in the raw path, but only one in `before`.
-        start = sum(len(unit[0]) for unit in islice(_unit(raw), start))
-    key = raw[start:].removesuffix(b"/")
+    if not (raw := _raw_path(request)):
+        _check_without_raw_path(decoded, keep_slash=keep_slash)
+        return decoded
     try:
-        return unquote_to_bytes(key).decode()
+        sent = unquote_to_bytes(raw).decode()
     except UnicodeDecodeError:
         raise ParseError("The key in the path is not valid UTF-8") from None
+    key = decoded
+    if sent != request.path and ("//" in sent or _has_dot_segment(sent)):
+        key = _key_before_normalization(sent, request.path.removesuffix(decoded), decoded)
+    if key.endswith("/") and not keep_slash and not raw.endswith((b"%2F", b"%2f")):
+        spellings = (f"as {quote(each, safe='')} for {each!r}" for each in (key[:-1], key) if each)
+        raise ParseError(f"The path can't end in a slash. Write its end {', or '.join(spellings)}")
+    return key
+
+
+def refuse_lost_key(request: HttpRequest) -> None:
+    """Raise `ParseError` if a request for a key has reached a view that takes no key.
+
+    For example, nginx's `uwsgi_pass` turns the paths of the keys `/` and `a/..` into the path that
+    lists all keys.
+    """
+    sent = unquote_to_bytes(_raw_path(request)).decode(errors="replace")
+    if sent != request.path and (sent.endswith("//") or _has_dot_segment(sent)):
+        raise _AlteredPath
+
+
+def _raw_path(request: HttpRequest) -> bytes:
+    """Return the path as the client sent it, or empty bytes if the server doesn't report it."""
+    if hasattr(request, "scope"):
+        return request.scope.get("raw_path") or b""
+    # WSGI has no standard name for it. uWSGI, mod_wsgi and Waitress use one, gunicorn the other.
+    target: str = request.META.get("REQUEST_URI") or request.META.get("RAW_URI", "")
+    return target.partition("?")[0].encode("latin-1")
+
+
+def _key_before_normalization(sent: str, before: str, decoded: str) -> str:
+    """Return the key in the path `sent`, in which a proxy may have merged slashes or resolved dots.
+
+    `before` is the part of Django's path that precedes the key `decoded`.
+    """
+    if not sent.startswith(before):
+        # The proxy has added or removed a prefix. Look only for the route, as in `/gossip/data/`.
+        before = "/" + "/".join(before.split("/")[-3:]).lstrip("/")
+    prefix, found, key = sent.partition(before)
+    # A key such as `../../v1/kv/k` has led to another route.
+    if not found or _has_dot_segment(prefix):
+        raise _AlteredPath
+    # Don't undo any other change, because the proxy may confine its clients to certain keys.
+    if normpath(before + key) != normpath(before + decoded):
+        raise _AlteredPath
+    return key
+
+
+def _check_without_raw_path(key: str, *, keep_slash: bool) -> None:
+    """Raise `ParseError` if the decoded path isn't enough to tell which key the client meant."""
+    why = "This server doesn't report the path as it was sent"
+    if key.endswith("/") and not keep_slash:
+        raise _NoRawPath(
+            f"{why}, so it can't serve a key that ends in a slash. Remove the slash if it isn't"
+            " part of the key"
+        )
+    # Django percent-encodes invalid UTF-8 again, so `%FF` looks the same as `%25FF`.
+    for escapes in _find_high_escapes(key):
+        try:
+            unquote_to_bytes(escapes).decode()
+        except UnicodeDecodeError:
+            raise _NoRawPath(f"{why}, so {escapes} in the key may be invalid UTF-8") from None
 
 
 def media_type(request: HttpRequest) -> str:
@@ -128,13 +204,23 @@ def media_type(request: HttpRequest) -> str:
 
 
 def raw_body(request: HttpRequest, max_bytes: int = MAX_BODY) -> bytes:
-    """Return the body's bytes, or raise if the body is compressed or exceeds `max_bytes`."""
+    """Return the body's bytes, or raise if the body is compressed, incomplete or too large."""
     coding = request.headers.get("Content-Encoding", "")
     if coding.strip().lower() not in {"", "identity"}:
         raise CompressedBody(coding, f"The body has Content-Encoding: {coding}: send it without")
-    sent = request.read(max_bytes + 1)
+    try:
+        sent = request.read(max_bytes + 1)
+    except UnreadablePostError:
+        raise _IncompleteBody from None
     if len(sent) > max_bytes:
         raise BodyTooLarge(f"The body is larger than {max_bytes} bytes")
+    # Django doesn't check that the whole body has arrived. A WSGI server ends the body early if the
+    # client disconnects, and uvicorn's httptools parser drops it after an `Upgrade` header.
+    declared = request.headers.get("Content-Length", "")
+    if _is_count(declared) and len(sent) < int(declared):
+        raise _IncompleteBody(f"The body is incomplete: {len(sent)} of {declared} bytes arrived")
+    if not sent and "Transfer-Encoding" in request.headers and "Upgrade" in request.headers:
+        raise _IncompleteBody
     return sent
 
 

@@ -1,4 +1,4 @@
-"""The paths of the HTTP interface, each with and without a trailing slash."""
+"""The paths of the HTTP interface. Those without a key or name may have a trailing slash."""
 
 from typing import Final
 

@@ -3,6 +3,7 @@
 import re
 from collections.abc import AsyncIterator, Mapping
 from contextlib import AbstractAsyncContextManager
+from functools import cached_property
 from typing import Any, ClassVar, Final
 
 from django.http.response import HttpResponseBase
@@ -10,6 +11,7 @@ from rest_framework.exceptions import APIException, ParseError
 from rest_framework.request import Request
 
 from gossip import services
+from gossip.api import parsers
 from gossip.api.access_rules import AccessLevel
 from gossip.api.responses import PIECE, chunked, empty, json_text
 from gossip.api.scopes import rights_of
@@ -109,6 +111,16 @@ class QueryView(ConsulView):
     needs: ClassVar[Mapping[str, AccessLevel]] = {"GET": AccessLevel.READ}
     is_one_key = False
 
+    @cached_property
+    def subject(self) -> str | None:
+        """The key or service name in the path, or None if the path has neither.
+
+        A trailing slash is significant in Consul's keys.
+        """
+        if (decoded := self.kwargs.get("key", self.kwargs.get("name"))) is None:
+            return None
+        return parsers.key_in_path(self.request, decoded, keep_slash=True)
+
     def body(self) -> AsyncIterator[bytes]:
         """Yield the response body in parts, or yield nothing for a 404.
 
@@ -138,7 +150,7 @@ class QueryView(ConsulView):
         # Include the client's rights, so that clients with different permissions never share a
         # result. `id()` is safe here, because a token's `Rights` object outlives the requests that
         # use it.
-        identity = request.path, options, id(rights_of(request))
+        identity = request.path, self.subject, options, id(rights_of(request))
         version = self.version if self.is_one_key else None
         query = blocking.BlockingQuery(identity, self.body, self.concerns, version)
         if index:

@@ -13,7 +13,7 @@ serve the catalog again.
 import re
 from collections.abc import AsyncIterator, Iterator
 from contextlib import AbstractAsyncContextManager
-from typing import ClassVar, Final, NamedTuple
+from typing import ClassVar, Final, NamedTuple, cast
 from urllib.parse import urlsplit
 
 import msgspec
@@ -115,7 +115,7 @@ class CatalogView(QueryView):
 
     def instances(self) -> list[Instance]:
         """Return the service instances, filtered by the service name in the path and by `?tag=`."""
-        name = self.kwargs.get("name")
+        name = self.subject
         tags = {tag.lower() for tag in self.request.GET.getlist("tag") if tag}
         found = list(_instances(self.members(), name))
         if self.in_minority:
@@ -140,10 +140,10 @@ class OneServiceView(CatalogView):
     """A query about one service. It normally reads only the members that offer that service."""
 
     async def read_others(self) -> list[MemberView]:
-        return await find_members(MemberFilter(tags=((self.kwargs["name"], None),)))
+        return await find_members(MemberFilter(tags=((cast("str", self.subject), None),)))
 
     def concerns(self) -> Concerns:
-        name, members = self.kwargs["name"], [self.me, *self.others]
+        name, members = self.subject, [self.me, *self.others]
         # Remember which members offer the service. A change contains only the member's new tags, so
         # it doesn't show that the service's tag was removed.
         offering = {member.node_id for member in members if name in member.tags}

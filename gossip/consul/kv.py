@@ -2,7 +2,6 @@
 
 from collections.abc import AsyncIterator, Awaitable, Sequence
 from contextlib import AbstractAsyncContextManager
-from functools import cached_property
 from typing import ClassVar, Final, cast
 
 import msgspec
@@ -51,13 +50,9 @@ class KvView(QueryView):
     _version = 0
     _listed = b""
 
-    @cached_property
+    @property
     def key(self) -> str:
-        key: str = self.kwargs["key"]
-        # Call `key_in_path` only to reject invalid UTF-8. Its result drops a trailing slash, which
-        # is significant in Consul's keys.
-        parsers.key_in_path(self.request, key)
-        return key
+        return cast("str", self.subject)
 
     async def get(self, request: Request, **path: str) -> HttpResponseBase:
         self.lists_keys = "recurse" in request.GET or "keys" in request.GET
@@ -74,8 +69,8 @@ class KvView(QueryView):
         require_right(request, "write", self.key)
         if integer(request, "flags"):
             raise UnsupportedFeature("flags other than 0, which locks use too")
-        if "Transfer-Encoding" in request.headers and not hasattr(request, "scope"):
-            # Under WSGI, Django would treat a chunked body as empty.
+        if not hasattr(request, "scope") and _has_unsized_body(request):
+            # Under WSGI, Django would treat the body as empty.
             raise UnsupportedFeature("a body without Content-Length under WSGI")
         body = parsers.raw_body(request)
         await throttling.pace_write(len(body))
@@ -218,6 +213,15 @@ def _pair(entry: Entry) -> dict[str, object]:
         "CreateIndex": entry.version,
         "ModifyIndex": entry.version,
     }
+
+
+def _has_unsized_body(request: Request) -> bool:
+    """Return True if the request may have a body whose size no `Content-Length` header gives."""
+    if "Transfer-Encoding" in request.headers:
+        return True
+    # HTTP/2 and HTTP/3 need neither header, and nginx's `uwsgi_pass` reports the client's protocol.
+    is_framed = request.META.get("SERVER_PROTOCOL", "").startswith(("HTTP/2", "HTTP/3"))
+    return is_framed and not request.headers.get("Content-Length")
 
 
 def _condition(request: Request) -> Condition | None:

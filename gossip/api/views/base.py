@@ -13,7 +13,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from gossip import services
-from gossip.api import options
+from gossip.api import options, parsers
 from gossip.api.access_rules import AccessLevel
 from gossip.api.exceptions import EXPECTED, exception_handler
 from gossip.api.responses import STALE, FirstRenderer, JSONRenderer, empty, json_text
@@ -27,6 +27,8 @@ MAX_FRESH_AGE: Final = 2.0
 A web process adds the header to reads once it has been out of contact with the node for this long.
 """
 
+_KEY_ARGUMENTS: Final = ("key", "name", "id")
+"""The URL arguments that views pass to `parsers.key_in_path`."""
 _RENDERER: Final = JSONRenderer()
 _NEGOTIATOR: Final = FirstRenderer()
 
@@ -95,6 +97,8 @@ class NodeView(APIView):
         try:
             handler: Handler = getattr(self, (request.method or "").lower())
             self.initial(self.request, *args, **kwargs)
+            if kwargs.keys().isdisjoint(_KEY_ARGUMENTS):
+                parsers.refuse_lost_key(request)
             if request.META.get("QUERY_STRING"):
                 self._check_query(request)
             response = await handler(self.request, *args, **kwargs)
@@ -114,6 +118,9 @@ class NodeView(APIView):
             if stale := mark(listing=listing):
                 # Convert the enum to a plain `str`, because WSGI rejects subclasses of `str`.
                 response.headers[STALE] = str(stale)
+        if STALE in response.headers or "Age" in response.headers:
+            # A later 304 couldn't remove these headers from a browser's copy (RFC 9111, 3.2).
+            response.headers.setdefault("Cache-Control", "no-store")
         if request.method == "HEAD":
             return empty(response.status_code, response.headers)
         return response

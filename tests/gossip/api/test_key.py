@@ -23,9 +23,8 @@ async def test_a_get_returns_the_value_of_the_key(
     assert answer.text == f'{{"success":true,"data":{value}}}'
 
 
-@pytest.mark.parametrize("path", ["/gossip/data/k", "/gossip/data/k/"])
-async def test_an_unknown_key_gets_404(client: httpx.AsyncClient, path: str) -> None:
-    answer = await client.get(path)
+async def test_an_unknown_key_gets_404(client: httpx.AsyncClient) -> None:
+    answer = await client.get("/gossip/data/k")
     assert answer.status_code == 404
     assert answer.json() == error_body("Key 'k' not found", "missing-key")
 
@@ -47,11 +46,10 @@ async def test_compatibility_setting_makes_missing_key_return_200_instead_of_404
     ("raw", "key"),
     [
         (b"/gossip/data/k", "k"),
-        (b"/gossip/data/k/", "k"),
-        (b"/gossip/data/k//", "k/"),
+        (b"/gossip/data/k/%2F", "k//"),
         (b"/gossip/data/k%2F", "k/"),
         (b"/gossip/data/%2F", "/"),
-        (b"/gossip/data/%2f/", "/"),
+        (b"/gossip/data/%2f", "/"),
         (b"/gossip/data/a%2Fb/c", "a/b/c"),
         (b"/gossip/data/100%25", "100%"),
         (b"/gossip/data/a%2520b", "a%20b"),
@@ -80,6 +78,8 @@ async def test_the_key_is_decoded_from_the_raw_path(fake: FakeNode, raw: bytes, 
         b"/gossip/data/a%C3",
         b"/gossip/data/%ED%A0%80",
         b"/gossip/data//",
+        b"/gossip/data/k//",
+        b"/gossip/data/%2F/",
         b"/gossip/data/" + b"a" * 513,
         b"/gossip/data/" + b"%C3%A9" * 257,
     ],
@@ -90,6 +90,24 @@ async def test_an_invalid_key_is_refused(fake: FakeNode, method: str, raw: bytes
     assert answer.status == 400
     assert answer.json()["success"] is False
     assert await fake.held() == []
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        *("GET data", "PUT data", "DELETE data"),
+        *("PUT tags", "DELETE tags", "DELETE peers", "DELETE aside"),
+    ],
+)
+async def test_final_slash_gets_400_naming_both_spellings(
+    client: httpx.AsyncClient, fake: FakeNode, line: str
+) -> None:
+    fake.hold(*(entries := [Entry("app", 5, b"1"), Entry("app/", 5, b"2")]))
+    method, collection = line.split()
+    answer = await client.request(method, f"/gossip/{collection}/app/", json="new")
+    assert answer.status_code == 400
+    assert "as app for 'app', or as app%2F for 'app/'" in answer.json()["message"]
+    assert await fake.held() == entries
 
 
 async def test_a_key_in_the_path_may_have_512_bytes(fake: FakeNode) -> None:

@@ -22,10 +22,10 @@ VALID = rb'{"key":"\u00e9","value":[{"a":"\ud83d\ude00"},-1.5e3,null]}'
 keys = st.text(st.characters(exclude_categories=["Cs"]), min_size=1, max_size=40)
 
 
-@given(keys, st.sampled_from(["", "/"]), st.booleans())
-def test_a_percent_encoded_key_comes_back_unchanged(key: str, slash: str, shy: bool) -> None:
+@given(keys, st.booleans())
+def test_a_percent_encoded_key_comes_back_unchanged(key: str, shy: bool) -> None:
     quoted = quote(key, safe="") if shy else "".join(f"%{byte:02x}" for byte in key.encode())
-    request = ASGIRequest(scope("GET", f"/gossip/data/{quoted}{slash}".encode()), BytesIO())
+    request = ASGIRequest(scope("GET", f"/gossip/data/{quoted}".encode()), BytesIO())
     decoded = request.path.removeprefix("/gossip/data/")
     assert parsers.key_in_path(request, decoded) == key
 

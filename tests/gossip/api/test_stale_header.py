@@ -49,6 +49,19 @@ async def test_node_with_incomplete_data_adds_stale_header_only_to_listings(
     assert await marks(client, *LISTINGS) == {"behind"}
 
 
+async def test_browser_may_not_store_stale_or_aged_response(
+    client: httpx.AsyncClient, fake: FakeNode
+) -> None:
+    """A 304 can't remove a header from the browser's copy, so the warning would stay forever."""
+    fake.hold(Entry("k", 1, b"1"))
+    found = []
+    for fake.stale, fake.stale_for in ((None, 0), ("minority", 0), (None, 5)):
+        for headers in ({}, {"If-None-Match": "*"}):
+            answer = await client.get("/gossip/data/k", headers=headers)
+            found.append(answer.headers["Cache-Control"])
+    assert found == ["no-cache, private"] * 2 + ["no-store, private"] * 4
+
+
 async def test_unauthorized_response_has_no_stale_header(
     configure: Configure, fake: FakeNode
 ) -> None:

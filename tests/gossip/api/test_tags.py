@@ -18,7 +18,7 @@ async def test_a_tag_is_set_and_removed(client: httpx.AsyncClient) -> None:
     assert (await client.put("/gossip/tags/role?ttl=15", json="signer")).status_code == 200
     assert (await client.get("/gossip/tags")).json()["tags"] == {"role": "signer"}
     for _ in range(2):
-        assert (await client.delete("/gossip/tags/role/")).status_code == 200
+        assert (await client.delete("/gossip/tags/role")).status_code == 200
     assert (await client.get("/gossip/tags")).json()["tags"] == {}
 
 

@@ -90,7 +90,7 @@ def reached(client: TlsClient, link: str) -> bool:
 def test_api_works_under_path_prefix_and_advertises_prefixed_url(client: TlsClient) -> None:
     written = client.request("PUT", "/node1/gossip/data/k", b"[1]")
     assert written.status == 201, written
-    assert client.get("/node1/gossip/data/k/").json["data"] == [1]
+    assert client.get("/node1/gossip/data/k").json["data"] == [1]
     assert client.get("/node1/api/schema").json["servers"] == [{"url": "/node1"}]
     [me, *_] = client.get("/node1/gossip/peers").json["peers"]
     assert me["apiEndpoint"] == f"https://{NAME}/node1"

@@ -38,8 +38,9 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
     """The node ID of the sender, which may be the local node."""
     topic: str
     """The topic that the sender chose."""
+    # The field is called `value` between a node's processes, which may run different releases.
     raw: bytes = msgspec.field(name="value")
-    """The content as normalized JSON. It is called `value` between a node's processes."""
+    """The content as normalized JSON."""
     to: str | None = None
     """The recipient's node ID, or `None` if the message was sent to all members."""
     reply: str | None = None
@@ -73,9 +74,14 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
         return self.deadline is not None and instant().wall >= self.deadline
 
     @property
-    def data(self) -> Any:
-        """The content as a Python object."""
+    def value(self) -> Any:
+        """The content as a Python object. Each access decodes `raw`."""
         return msgspec.json.decode(self.raw)
+
+    @property
+    def data(self) -> Any:
+        """An alias of `value`."""
+        return self.value
 
     @property
     def key(self) -> str:

@@ -85,9 +85,9 @@ def get(key: str) -> Entry | None:
         key: The key to read.
 
     Returns:
-        An `Entry`, or `None` if the key was never set, was deleted, or has expired. `entry.data` is
-        the decoded value, and `entry.value` is the raw JSON as bytes. `entry.version` is the
-        version, and `entry.expires_at` is the expiry as Unix time in milliseconds, or `None`.
+        An `Entry`, or `None` if the key was never set, was deleted, or has expired. `entry.value`
+        is the value, `entry.version` is the version, and `entry.expires_at` is the expiry as Unix
+        time in milliseconds, or `None`.
 
     Raises:
         Unavailable: If neither the node nor its database responds, or the node can't tell whether

@@ -57,6 +57,10 @@ def test_data_attribute_contains_written_value(api: Any, key: str) -> None:
     assert api.node.get(key) is None
 
 
+def test_value_attribute_is_decoded(api: Any, key: str) -> None:
+    assert api.node.set(key, False).value is api.node.get(key).value is False
+
+
 def test_if_absent_option_and_equivalent_conditions_reject_write_to_existing_key(
     api: Any, key: str
 ) -> None:

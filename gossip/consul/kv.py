@@ -16,6 +16,7 @@ from gossip.api.responses import json_text
 from gossip.api.scopes import require_right, rights_of
 from gossip.consul.base import QueryView, UnsupportedFeature, integer
 from gossip.consul.blocking import SMALL_BODY_BYTES, Concerns, any_change, require_complete
+from gossip.formats.consul import is_ambiguous, value_to_store
 from gossip.services import Absent, All, AtVersion, Change, ChangeKind, Condition, Entry, Present
 
 RAW: Final = {
@@ -78,7 +79,15 @@ class KvView(QueryView):
             text = body.decode()
         except UnicodeDecodeError:
             raise UnsupportedFeature("values that are not UTF-8") from None
-        return await _written(services.aset(self.key, text, only_if=_condition(request)))
+        only_if, entry = _condition(request), None
+        if is_ambiguous(text) and not isinstance(only_if, Absent):
+            # If the node can't tell what the key holds, this raises. A guess could change its type.
+            entry = await services.aget(services.checked_key(self.key))
+            if isinstance(only_if, All):
+                # The version in `cas` may arrive after this read, with a value of another type.
+                only_if = All((*only_if.parts, AtVersion(entry.version) if entry else Absent()))
+        value = msgspec.Raw(value_to_store(text, entry.raw if entry else None))
+        return await _written(services.aset(self.key, value, only_if=only_if))
 
     async def delete(self, request: Request, **_path: str) -> HttpResponseBase:
         require_right(request, "write", self.key)

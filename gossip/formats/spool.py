@@ -63,6 +63,10 @@ class Spool:
         """Return the entry of a key."""
         return next(iter(self._select("key = ?", key)), None)
 
+    def set_value(self, key: str, raw: bytes) -> None:
+        """Replace the value in the entry of a key."""
+        self._database.execute("UPDATE entry SET value = ? WHERE key = ?", (raw, key))
+
     def drop(self, key: str) -> None:
         """Remove the entry of a key, if it has one."""
         self._count -= self._database.execute("DELETE FROM entry WHERE key = ?", (key,)).rowcount

@@ -14,6 +14,7 @@ from gossip.core.replica.entries import MAX_VERSION, Entry
 from gossip.core.replica.owned_keys import OWNED, forgery, is_forged, owner_of
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
+from gossip.formats.consul import is_ambiguous
 from gossip.management.terminating import exit_at_sigterm
 from gossip.management.transfer.files import (
     atomic_write,
@@ -131,6 +132,8 @@ def _import(client: Client, plan: ImportPlan, copies: Copies | None) -> str:
         (_check_merge if plan.merges else _check_writes)(client, plan)
     elif not plan.merges and not plan.options.overwrite:
         _compare_values(client, plan)
+    if plan.keeps_types:
+        _keep_types(client, plan)
     if plan.options.dry_run:
         plan.review()
         return plan.print_dry_run()
@@ -294,6 +297,14 @@ def _compare_value(client: Client, plan: ImportPlan, key: str) -> None:
         if error.reason != "damaged":
             raise
         plan.note_damaged(key)
+
+
+def _keep_types(client: Client, plan: ImportPlan) -> None:
+    """Choose the types of Consul values, or raise if the node can't tell what a key holds."""
+    # Read each key, because a listing omits corrupt keys and those outside a token's scope.
+    for entry in Progress("compared", len(plan.spool)).through(plan.spool):
+        if is_ambiguous(entry.data) and (held := client.get(entry.key)) is not None:
+            plan.keep_type(entry, json_text(held.value))
 
 
 def _common_prefix(first: str, last: str) -> str:

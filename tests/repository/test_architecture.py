@@ -42,7 +42,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "templatetags": {"core", "services", "utils"},
     "dashboard": {"api", "core", "services", "templatetags", "utils"},
     "admin": {"api", "columns", "core", "dashboard", "models", "services", "stores", "utils"},
-    "consul": {"api", "conf", "services"},
+    "consul": {"api", "conf", "formats", "services"},
     "urls": {"api", "consul", "dashboard"},
     # The composition root (`host`), which assembles a node, and the layers that start it.
     "host": {

@@ -114,6 +114,7 @@ def _of_text(parts: Iterable[bytes], options: Options, spool: Spool) -> ImportPl
     reader = Reader(parts, Limits(), latest, known=options.format, prefix=options.prefix)
     merges = reader.format is Format.EXPORT and not (options.restore or options.overwrite)
     plan = ImportPlan(spool, options, _FORMAT_NAMES[reader.format], merges=merges)
+    plan.keeps_types = reader.format is Format.CONSUL and options.overwrite
     for line, entry in Progress("read").through(reader):
         plan.add(entry, line)
     plan.left_out.update(reader.left_out)

@@ -57,8 +57,9 @@ Merges: An export includes deletes, so a merge can delete keys. The command
 lists them on standard error. To import an edited export, use --overwrite,
 which also replaces newer values and restores deleted keys.
 
-Consul: Values are imported as strings. Folders and flags are skipped, and a
-binary value is an error.
+Consul: Values are imported as strings, except that a key that holds other
+JSON, such as false, keeps doing so if the text allows it. Folders and flags
+are skipped, and a binary value is an error.
 
 Keys owned by a node (@NODE_ID/...): With GOSSIP_ADMISSION=require, a merge
 fails if such a key isn't signed by its owner. Other imports skip the keys

@@ -9,6 +9,7 @@ from typing import Final, TypeVar
 from gossip.core.errors import GossipError
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.owned_keys import owner_of
+from gossip.formats.consul import value_to_store
 from gossip.formats.keys import NamedKeys, counted
 from gossip.formats.spool import Spool
 from gossip.management.transfer.options import Options
@@ -52,6 +53,8 @@ class ImportPlan:
         self.options = options
         self.merges = merges
         """Whether the entries keep their versions. If not, their values become new writes."""
+        self.keeps_types = False
+        """Whether the values are Consul's, whose JSON types depend on the values they replace."""
         self.left_out = Counter[str]()
         """Counts the source's items that can't be imported, such as expired keys, by kind."""
         self.damaged_in_source = NamedKeys()
@@ -82,6 +85,8 @@ class ImportPlan:
         if not self.merges:
             if held.lasts(self._began):
                 self.note_value(entry.key)
+                if self.keeps_types:
+                    self.keep_type(entry, held.raw)
             return
         if entry.ties(held):
             # A node doesn't write two values with one version, so one of the two was edited.
@@ -128,6 +133,10 @@ class ImportPlan:
             self._replaced += 1
         else:
             self.keep(key)
+
+    def keep_type(self, entry: Entry, current: bytes | None) -> None:
+        """Choose the type of a Consul value, given the JSON that its key has on the node."""
+        self.spool.set_value(entry.key, value_to_store(entry.data, current))
 
     def note_damaged(self, key: str) -> None:
         """Handle a key that is corrupt on the node: skip it, unless `--overwrite` is set.

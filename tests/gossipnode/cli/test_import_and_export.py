@@ -3,6 +3,7 @@
 import json
 import threading
 import time
+from base64 import b64encode
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -117,6 +118,27 @@ def test_json_object_import_skips_existing_keys_unless_overwrite_is_set(
     assert node.client.data(prefix) == values | {f"{prefix}1": "held"}
     assert run(*arguments, "--overwrite").code == 0
     assert node.client.data(prefix) == values
+
+
+@pytest.mark.parametrize("by_url", [True, False])
+def test_consul_import_keeps_json_types_of_existing_keys(
+    run: Run, node: NodeProcess, script: Script, by_url: bool
+) -> None:
+    before = {"types/flag": True, "types/list": [1], "types/text": "a", "types/price": 1}
+    texts = dict(zip([*before, "types/new"], ["false", "[2]", "null", "1.10", "20"], strict=True))
+    pairs = [
+        {"key": k, "flags": 0, "value": b64encode(v.encode()).decode()} for k, v in texts.items()
+    ]
+    local = Script("", script.directory, GOSSIP_DATA_DIR=str(script.directory / "types"))
+    command = (lambda *words: run(*words, "--url", url(node))) if by_url else local
+    for document in (before, pairs):
+        done = command("import", str(Path(saved(document)).resolve()), "--overwrite")
+        assert done.code == 0, done.errors
+    _, *entries, _ = map(
+        json.loads, command("export", "-", "--prefix", "types/").output.splitlines()
+    )
+    found = {entry["key"]: entry["value"] for entry in entries}
+    assert found == texts | {"types/flag": False, "types/list": [2]}
 
 
 @pytest.mark.parametrize("source", ["export", "backup"])

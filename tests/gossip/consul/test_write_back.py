@@ -1,0 +1,76 @@
+"""Tests that a Consul tool doesn't change a value's type by writing back what it has read."""
+
+import asyncio
+
+import httpx
+import pytest
+
+from gossip.core.replica.entries import Entry
+from tests.support.fakes.fake_node import FakeNode
+
+
+async def values(fake: FakeNode) -> list[bytes | None]:
+    return [entry.raw for entry in await fake.held()]
+
+
+@pytest.mark.parametrize("cas", ["", "?cas=5"])
+@pytest.mark.parametrize(
+    "value",
+    [b"false", b"null", b"20", b"1e21", b'["a"]', b'{"a":1}', b'""', b'"false"', rb'"\"a\""'],
+)
+async def test_writing_back_keeps_value(
+    client: httpx.AsyncClient, fake: FakeNode, value: bytes, cas: str
+) -> None:
+    fake.hold(Entry("k", 5, value))
+    read = await client.get("/v1/kv/k?raw")
+    assert (await client.put(f"/v1/kv/k{cas}", content=read.content)).json() is True
+    assert await values(fake) == [value]
+
+
+@pytest.mark.parametrize(
+    ("held", "body", "stored"),
+    [
+        (Entry("k", 5, b"false"), b"true", b"true"),
+        (Entry("k", 5, b"false"), b"off", b'"off"'),
+        (Entry("k", 5, b"false"), b"", b'""'),
+        (Entry("k", 5, b"false"), b'"a"', rb'"\"a\""'),
+        (Entry("k", 5, b"1"), b"1.10", b'"1.10"'),
+        (Entry("k", 5, b"1"), b"2\n", rb'"2\n"'),
+        (Entry("k", 5, b"1"), b"9007199254740993", b'"9007199254740993"'),
+        (Entry("k", 5, None), b"2", b'"2"'),
+        (Entry("k", 5, b"1", expires_at=6), b"2", b'"2"'),
+    ],
+)
+async def test_body_is_stored_as_json_only_if_key_holds_json_and_no_byte_changes(
+    client: httpx.AsyncClient, fake: FakeNode, held: Entry, body: bytes, stored: bytes
+) -> None:
+    fake.hold(held)
+    await client.put("/v1/kv/k", content=body)
+    assert await values(fake) == [stored]
+    assert (await client.get("/v1/kv/k?raw")).content == body
+
+
+async def test_node_that_cannot_read_key_refuses_only_ambiguous_body(
+    client: httpx.AsyncClient, fake: FakeNode
+) -> None:
+    fake.catching_up = True
+    refused = await client.put("/v1/kv/a", content=b"false")
+    assert (refused.status_code, refused.json()["effect"]) == (503, "none")
+    assert (await client.put("/v1/kv/b", content=b"off")).json() is True
+    assert (await client.put("/v1/kv/c?cas=0", content=b"false")).json() is True
+    fake.catching_up = False
+    assert await values(fake) == [b'"off"', b'"false"']
+
+
+@pytest.mark.parametrize("before", [[], [Entry("k", 3, b'"old"')]])
+async def test_cas_fails_if_its_version_arrives_after_type_was_chosen(
+    client: httpx.AsyncClient, fake: FakeNode, before: list[Entry]
+) -> None:
+    fake.hold(*before)
+    fake.gate.clear()
+    writing = asyncio.create_task(client.put("/v1/kv/k?cas=5", content=b"false"))
+    await fake.until_waiting(1)
+    fake.hold(Entry("k", 5, b"false"))
+    fake.gate.set()
+    assert (await writing).json() is False
+    assert await values(fake) == [b"false"]

@@ -3,7 +3,7 @@
 `gossip.services` validates the keys, the values and the size of the batch.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import Final
 
 import msgspec
@@ -74,15 +74,15 @@ async def read(request: HttpRequest) -> BatchBody:
     return batch
 
 
-def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
+def writes(texts: list[msgspec.Raw]) -> Iterator[services.Write]:
     """Decode the writes one by one. A malformed one raises `EntryFault`, with its key if known."""
+    kept = []
     for index, text in enumerate(texts):
         try:
-            parsed = _decode_write(text)
-            refuse_repeated_names(bytes(text), msgspec.json.encode(parsed))
+            kept.append(parsed := _decode_write(text))
             version = parsed.if_version
             only_if = None if version is msgspec.UNSET else parsers.at_version(version)
-        except (*_MALFORMED, ParseError, EntryFault) as error:
+        except (*_MALFORMED, ParseError) as error:
             problem = f"invalid `writes[{index}]`: {parsers.describe_error(error, _Write)}"
             fault = _InvalidTtl if parsers.is_about_ttl(error) else EntryFault
             raise fault("batch", problem, _key(text)) from None
@@ -93,6 +93,7 @@ def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
             ttl=parsed.lifetime,
             only_if=only_if,
         )
+    refuse_repeated_names(msgspec.json.encode(texts), msgspec.json.encode(kept))
 
 
 def _key(text: msgspec.Raw) -> str | None:

@@ -41,6 +41,7 @@ _encode = msgspec.json.Encoder().encode
 _encode_sorted = msgspec.json.Encoder(order="sorted").encode
 
 _BACKSLASH = ord("\\")
+_escaped_colon = re.compile(rb"\\u003[aA]").search
 # Matches the last character above U+FFFF in an object's key. Each attempt stops at the next such
 # character, so that each byte is scanned only once.
 _key_beyond_16_bits = re.compile(rb'[\xf0-\xf4](?:[^"\\\xf0-\xf4]++|\\.)*+"\s*+:').search
@@ -284,7 +285,7 @@ def refuse_repeated_names(given: bytes, kept: bytes) -> None:
     colon, so equal numbers of colons make it unnecessary to parse the text a second time. An
     escaped colon could hide the difference.
     """
-    if given.count(b":") != kept.count(b":") or b"\\u003a" in given or b"\\u003A" in given:
+    if given.count(b":") != kept.count(b":") or (_BACKSLASH in given and _escaped_colon(given)):
         # Leave invalid JSON to the caller's own checks.
         with suppress(ValueError, RecursionError):
             json.loads(given, parse_int=str, object_pairs_hook=_check_names)

@@ -1,6 +1,7 @@
 """Converts cache keys to the keys of entries, and cache values to JSON."""
 
 import re
+from decimal import Decimal
 from typing import Final
 
 from gossip.core.replica.canonical_json import MAX_SAFE_INTEGER
@@ -80,7 +81,14 @@ def _check_round_trip(value: object, depth: int) -> None:
                 f"{_SUPPORTED}. An integer beyond ±(2**53 - 1) would lose precision, so store it"
                 " as a string."
             )
-    elif value is not None and type(value) not in (bool, float, str):
+    elif type(value) is float:
+        # A node stores a float in this range as an integer, with zeros in place of its last digits.
+        if MAX_SAFE_INTEGER < abs(value) < 1e21 and (read := int(Decimal(repr(value)))) != value:
+            raise TypeError(
+                f"{_SUPPORTED}. The float {value!r} would be read back as {read}, which isn't"
+                " equal to it, so store it as a string."
+            )
+    elif value is not None and type(value) not in (bool, str):
         raise TypeError(
             f"{_SUPPORTED}, not {type(value).__name__}. Convert the value first, or use another"
             " cache backend for it."

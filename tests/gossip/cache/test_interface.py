@@ -84,7 +84,7 @@ def test_get_returns_equal_but_independent_copy_of_value(cache: Any) -> None:
     [
         *((1, 2), {1: "a"}, {"a": [(1,)]}, math.nan, [math.inf], 2**53, b"a", {1}, "\ud800"),
         *(date(2020, 1, 1), Decimal(1), HTTPStatus.OK, SafeString("a"), OrderedDict()),
-        *({SafeString("a"): 1}, msgspec.Raw(b"1")),
+        *({SafeString("a"): 1}, msgspec.Raw(b"1"), 2.0**60, [-(2.0**60)]),
     ],
     ids=lambda value: type(value).__name__,
 )
@@ -230,6 +230,22 @@ def test_incr_raises_type_error_for_non_number_or_overflow(cache: Any, value: An
     with pytest.raises(TypeError):
         cache.incr("k")
     assert state() == {"k": value}
+
+
+@pytest.mark.parametrize("value", [2.0**53, 1e18, 1e21, 2.0**80])
+def test_large_float_is_stored_if_it_reads_back_equal(cache, value):
+    cache.set("k", value)
+    assert cache.get("k") == value
+
+
+@pytest.mark.parametrize(
+    ("start", "delta"), [(0, 2**53 + 1), (1 - 2**53, -2), (1e18, 1), (0, 2.0**60)]
+)
+def test_incr_keeps_value_if_result_would_be_rounded(cache, start, delta):
+    cache.set("k", start)
+    with pytest.raises(TypeError, match="as a string"):
+        cache.incr("k", delta)
+    assert cache.get("k") == start
 
 
 def test_incr_add_and_get_or_set_are_atomic_across_threads(cache: Any) -> None:

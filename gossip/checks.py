@@ -64,7 +64,7 @@ _SET_REDIS = (
 )
 _CONSTANCE_DATABASE = "constance.backends.database.DatabaseBackend"
 _OUR_BACKEND = "gossip.constance.GossipBackend"
-_OLDEST_CONSTANCE = (4, 1, 3)
+_OLDEST_CONSTANCE = (4, 3, 1)
 _WAL = re.compile(r"journal_mode\s*[=(]\s*'?wal", re.IGNORECASE)
 _FULL = re.compile(r"synchronous\s*[=(]\s*'?(full|extra|2|3)\b", re.IGNORECASE)
 # The first release in each SQLite series that fixes https://sqlite.org/wal.html#walresetbug.

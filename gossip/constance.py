@@ -1,10 +1,12 @@
 """A backend for django-constance: `CONSTANCE_BACKEND = "gossip.constance.GossipBackend"`.
 
 Only constance imports this module. Each setting is stored under the cache key `constance/<NAME>`.
-The backend writes strings in constance's own encoding, which preserves types such as `Decimal`. It
-can also read plain JSON values.
+A value is stored as plain JSON if that preserves the value and its type. Other values, such as a
+`Decimal`, are stored as strings in constance's own encoding. Releases up to 0.13.0 used that
+encoding for every value.
 """
 
+import json
 from collections.abc import Hashable, Iterable, Mapping
 from copy import deepcopy
 from typing import Any, Final
@@ -19,6 +21,7 @@ from django.utils.functional import Promise
 
 from gossip import services
 from gossip.cache import GossipCache
+from gossip.cache.encoding import encode
 from gossip.services.validation import checked_iterable
 from gossip.utils.log import get_logger
 from gossip.utils.process_detection import command_is_loading, site_is_preparing
@@ -96,7 +99,7 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
             return
         name = PREFIX + key
         try:
-            _cache().set(name, _encoded(name, value), None)
+            _cache().set(name, _to_store(key, value), None)
         except services.EntryFault as fault:
             if fault.reason != "value-size":
                 raise
@@ -120,12 +123,8 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
 
     def _decoded(self, key: str, data: Any) -> Any:
         """Convert a stored value to the setting's Python value. Returns None if it is invalid."""
-        if not isinstance(data, str):
-            return data
-        # Use a plain string unchanged only if the setting's default is a string or None. Otherwise,
-        # parse it as JSON, because the string "false" is truthy and would switch a flag on.
-        if isinstance(_default(key), str | Promise | None) and not data.startswith(_ENCODED):
-            return data
+        if not _needs_decoding(key, data):
+            return _plain_value(key, data)
         try:
             return codecs.loads(data)
         except Exception as error:  # noqa: BLE001  # the site's own decoders may raise anything
@@ -153,6 +152,34 @@ def _read(names: Mapping[str, str]) -> dict[str, Any]:
         if loading:
             return {}
         raise _for_the_sites_guard(error) from error
+
+
+def _needs_decoding(key: str, data: object) -> bool:
+    # Use a plain string unchanged only if the setting's default is a string or None. Otherwise,
+    # parse it as JSON, because the string "false" is truthy and would switch a flag on.
+    return isinstance(data, str) and (
+        data.startswith(_ENCODED) or not isinstance(_default(key), str | Promise | None)
+    )
+
+
+def _plain_value(key: str, data: Any) -> Any:
+    # A node stores 2.0 as 2, so restore the type if the setting's default is a float.
+    return float(data) if type(data) is int and type(_default(key)) is float else data
+
+
+def _to_store(key: str, value: object) -> Any:
+    """Return the data to store for a setting, which is plain JSON if possible."""
+    text = _encoded(PREFIX + key, value)
+    # Start from the value that constance would read back, in which a tuple has become a list and a
+    # `TextChoices` member has become a string.
+    wanted = codecs.loads(text)
+    try:
+        data = json.loads(encode(wanted))
+    except (TypeError, services.EntryFault):
+        return text
+    # Compare with `repr()`, because `==` doesn't distinguish `[1.0]` from `[1]`.
+    is_preserved = not _needs_decoding(key, data) and repr(_plain_value(key, data)) == repr(wanted)
+    return wanted if is_preserved else text
 
 
 def _encoded(name: str, value: object) -> str:

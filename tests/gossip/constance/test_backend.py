@@ -76,6 +76,47 @@ def test_values_round_trip_with_original_types(config: Any) -> None:
     assert config.NOTE is None
 
 
+@pytest.mark.parametrize(
+    ("key", "value", "stored"),
+    [
+        ("OPEN", False, False),
+        ("LARGE", 0, 0),
+        ("WHOLE", 0.0, 0),
+        ("WHOLE", 0.25, 0.25),
+        ("TITLE", "", ""),
+        ("TITLE", "false", "false"),
+        ("TITLE", mark_safe("Sale"), "Sale"),
+        ("STEPS", (1, {"b": None, "a": "x"}), [1, {"b": None, "a": "x"}]),
+    ],
+)
+def test_other_clients_read_setting_as_plain_json(config, key, value, stored):
+    setattr(config, key, value)
+    assert repr(services.get_value(f"constance/{key}")) == repr(stored)
+    assert repr(getattr(config, key)) == repr(codecs.loads(codecs.dumps(value)))
+
+
+@pytest.mark.parametrize("key", ["OPEN", "WHOLE", "TITLE", "NOTE"])
+def test_value_keeps_its_type_whatever_the_default(config, key):
+    for value in "false", "", 2, 2.0, -0.0, 2.0**60, 2**60 + 1, [1.0], float("inf"), "a\udc80":
+        setattr(config, key, value)
+        assert repr(getattr(config, key)) == repr(value)
+
+
+def test_manual_script_converts_old_values_without_storing_defaults(config, monkeypatch):
+    old = {"OPEN": False, "WHOLE": 2.0, "PRICE": Decimal("2.50"), "NOTE": None, "LARGE": None}
+    for key, value in old.items():
+        services.set(f"constance/{key}", codecs.dumps(value))
+    before = repr(utils.get_values())
+    assert (False, Decimal("2.50")) == (config.OPEN, config.PRICE)
+    monkeypatch.setattr("constance.config", config)
+    (script,) = python_files("docs/django/constance.md", "convert_settings.py")
+    for _ in range(2):
+        exec(script, {})
+        stored = {it.key.removeprefix("constance/"): it.data for it in services.entries()}
+        assert stored == old | {"PRICE": codecs.dumps(old["PRICE"])}
+        assert repr(utils.get_values()) == before
+
+
 def test_reading_unset_setting_does_not_store_default(config: Any) -> None:
     for key, (default, _) in VALUES.items():
         assert getattr(config, key) == default
@@ -189,7 +230,7 @@ def test_backend_uses_key_prefix_but_ignores_timeout_from_cache_settings(
     config.OPEN = False
     entry = services.get("shop/constance/OPEN")
     assert entry is not None
-    assert (entry.data, entry.expires_at) == (codecs.dumps(False), None)
+    assert (entry.data, entry.expires_at) == (False, None)
 
 
 @pytest.mark.parametrize(
@@ -266,7 +307,7 @@ def test_manual_receiver_prints_decoded_value_and_default_after_delete(
     config.OPEN = False
     (saved,) = services.entries()
     assert saved.key.startswith(prefix)
-    assert saved.data == '{"__type__": "default", "__value__": false}'
+    assert saved.data is False
     send_entry_changed(saved)
     assert capsys.readouterr().out == "OPEN False\n"
     send_entry_changed(services.delete(saved.key))
@@ -372,7 +413,8 @@ def test_missing_node_raises_operational_error_only_during_startup_and_migration
 
 
 @pytest.mark.parametrize(
-    ("version", "found"), [("3.1.0", 1), ("4.0.2", 1), ("4.1.3", 0), ("4.10.0.dev1", 0)]
+    ("version", "found"),
+    [("3.1.0", 1), ("4.0.2", 1), ("4.3.0", 1), ("4.3.1", 0), ("4.10.0.dev1", 0)],
 )
 def test_system_check_reports_outdated_constance_version(
     settings: Settings, monkeypatch: pytest.MonkeyPatch, version: str, found: int

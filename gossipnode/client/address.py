@@ -78,7 +78,11 @@ def with_path_advice(message: str, url: str | None) -> str:
 
 
 def _urls(url: str | Sequence[str] | None) -> list[httpx.URL]:
-    given = url or os.environ.get(URL) or DEFAULT
+    given = os.environ.get(URL, DEFAULT) if url is None else url
+    if not given:
+        # Don't fall back to the default, or an unset variable could select the wrong cluster.
+        name = URL if url is None else "The URL"
+        raise BadRequest(f"{name} is empty. Set it to the node's address, such as {DEFAULT}.")
     text = given if isinstance(given, str) else ",".join(given)
     if re.search(r"://[^/]*@", text):
         # Credentials in the URL would override the token and appear in error messages.

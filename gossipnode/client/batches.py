@@ -18,6 +18,7 @@ from gossipnode.client.endpoints import (
     json_text,
     page,
     required_version,
+    stored_value,
 )
 from gossipnode.client.errors import (
     BadRequest,
@@ -87,12 +88,19 @@ def batch(writes: Sequence[Write], copies: Copies | None = None) -> Call[list[Ch
     def read(response: httpx.Response) -> list[Change]:
         return [
             Change(
-                write.key, write.value, payload["version"], payload.get("expiresAt"), write.delete
+                write.key,
+                stored_value(text),
+                payload["version"],
+                payload.get("expiresAt"),
+                write.delete,
             )
-            for write, payload in zip(writes, _fields(response)["results"], strict=True)
+            for write, text, payload in zip(
+                writes, texts, _fields(response)["results"], strict=True
+            )
         ]
 
-    body = _body(b"writes", [_write_text(write) for write in writes], copies)
+    texts = [_write_text(write) for write in writes]
+    body = _body(b"writes", texts, copies)
     only = FIRST if any(write.if_version is not None or write.only_if for write in writes) else None
     return Call(read, "POST", "gossip/batch", body=body, only=only, copies=copies)
 
@@ -299,7 +307,7 @@ def _write_text(write: Write) -> bytes:
         version = json_number("if_version", required_version(write.only_if, write.if_version))
         options = {"ttl": json_number("ttl", write.ttl), "ifVersion": version}
         return json_text(
-            payload | {name: each for name, each in options.items() if each is not None}, write.key
+            payload | {name: each for name, each in options.items() if each is not None}
         )
     except BadRequest as error:
         raise BadRequest(f"{write.key!r}: {error}", key=write.key) from error

@@ -1,11 +1,11 @@
 """The requests for keys, members, tags and health, and parsers of their responses. No I/O."""
 
 import json
-import logging
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
+from decimal import Decimal
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 from urllib.parse import quote
 
@@ -31,8 +31,6 @@ FIRST: Final = 0
 """The index of the node at the first URL."""
 
 T = TypeVar("T")
-
-_log = logging.getLogger("gossipnode.client")
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,7 +148,7 @@ def set_value(
 
     def read(response: httpx.Response) -> Entry:
         payload = fields(response)
-        return Entry(key, value, payload["version"], payload.get("expiresAt"))
+        return Entry(key, stored_value(body), payload["version"], payload.get("expiresAt"))
 
     wanted = {
         "key": checked_text("key", key),
@@ -160,7 +158,7 @@ def set_value(
     }
     given = {name: each for name, each in wanted.items() if each is not None or name == "value"}
     # Use POST rather than PUT, because a proxy may resend a slow PUT to another process.
-    body = json_text(given | copies_option(copies), key)
+    body = json_text(given | copies_option(copies))
     only = None if if_version is None else FIRST
     return Call(read, "POST", "gossip/data", body=body, only=only, copies=copies)
 
@@ -387,11 +385,11 @@ def _segment(name: str) -> str:
     return quoted if name.strip(".") else quoted.replace(".", "%2E")
 
 
-def json_text(body: object, key: str | None = None) -> bytes:
-    """Return compact JSON. Raises `BadRequest`. `key` identifies the write in a warning."""
+def json_text(body: object) -> bytes:
+    """Return compact JSON. Raises `BadRequest`."""
     try:
         text = json.dumps(body, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
-        _warn_of_converted_keys(body, key)
+        _refuse_converted_keys(body)
         return text.encode()
     except UnicodeEncodeError as error:
         raise BadRequest(
@@ -404,8 +402,8 @@ def json_text(body: object, key: str | None = None) -> bytes:
         ) from error
 
 
-def _warn_of_converted_keys(body: object, key: str | None) -> None:
-    """Log the first dictionary key that `json.dumps` converted to a string, if there is one.
+def _refuse_converted_keys(body: object) -> None:
+    """Raise `BadRequest` if `json.dumps` has converted a dictionary key to a string.
 
     Call this after `json.dumps`, which rejects the circular references that would loop here.
     """
@@ -415,11 +413,23 @@ def _warn_of_converted_keys(body: object, key: str | None) -> None:
             pending.extend(item)
         elif isinstance(item, dict):
             if converted := [name for name in item if not isinstance(name, str)]:
-                _log.warning(
-                    "%sThe dictionary key %r was converted to a string, because keys in JSON must"
-                    " be strings. Convert the keys with str().",
-                    "" if key is None else f"{key!r}: ",
-                    converted[0],
+                raise BadRequest(
+                    f"The value has the dictionary key {converted[0]!r}, but keys in JSON must be"
+                    " strings. Convert the keys with str()."
                 )
-                return
             pending.extend(item.values())
+
+
+def stored_value(write: bytes) -> Any:
+    """Return the value of an encoded write as a read would return it, or None for a delete.
+
+    For example, a tuple is read as a list, and `2.0` is read as `2`.
+    """
+    return json.loads(write, parse_int=_stored_number, parse_float=_stored_number).get("value")
+
+
+def _stored_number(text: str) -> int | float:
+    # A node stores a double, and prints it as JavaScript does: a whole number below 1e21 has no
+    # exponent, and has only as many significant digits as it needs to identify the double.
+    number = float(text)
+    return int(Decimal(repr(number))) if number.is_integer() and abs(number) < 1e21 else number

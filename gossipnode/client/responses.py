@@ -90,7 +90,7 @@ def require_caught_up(readiness: httpx.Response) -> None:
 
 
 def log_warnings(response: httpx.Response) -> None:
-    """Log the node's warnings about values that it had to change in a write or message."""
+    """Log the warnings about changed values that nodes up to release 0.13.0 send."""
     warnings = _object(response).get("warnings") if b'"warnings"' in response.content else None
     _log_each(warnings)
 

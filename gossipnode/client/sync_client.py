@@ -68,7 +68,7 @@ class Client:
     - `host:port` for a single port, or `*` for every URL.
 
     **Logging.** The `gossipnode.client` logger warns about failures that make a stream reconnect,
-    and when the node had to change a value, for example by rounding a large integer.
+    and when a node of release 0.13.0 or earlier has changed a value, such as by rounding it.
 
     Args:
         url: The node's URL, which may include a path. For failover, pass up to 64 URLs as a list or
@@ -174,8 +174,8 @@ class Client:
         Args:
             key: The key to write, between 1 and 512 bytes in UTF-8.
             value: Any combination of `dict`, `list`, `str`, `int`, `float`, `bool` and `None`, up
-                to 128 KiB as JSON. Integers above 2**53 are rounded, and dictionary keys such as
-                `42` become strings. The client logs a warning in both cases.
+                to 128 KiB as JSON. Dictionary keys must be strings. An integer above 2**53 is
+                refused if it would be rounded, so store large integers as strings.
             ttl: Expire the key after this many seconds. By default the key never expires, even if
                 its previous value had a `ttl`.
             if_absent: Write only if the key doesn't exist.
@@ -187,7 +187,7 @@ class Client:
                 `GOSSIP_COPIES` setting.
 
         Returns:
-            The new `Entry`, including its `version`.
+            The new `Entry`, with its `version` and with the value as `get()` would return it.
 
         Raises:
             BadRequest: If an argument is invalid. Nothing was written.

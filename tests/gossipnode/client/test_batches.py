@@ -1,6 +1,8 @@
 """Batch writes, exports and merges, and the errors for endpoints that older nodes don't have."""
 
 import json
+import random
+from http import HTTPStatus
 
 import pytest
 
@@ -9,6 +11,7 @@ from gossipnode.client import (
     Client,
     ConditionFailed,
     MemberMissing,
+    Message,
     Unavailable,
     Unconfirmed,
     UnexpectedAnswer,
@@ -135,20 +138,32 @@ def test_set_rejects_if_absent_combined_with_if_version(
     assert client.get("two/conditions") is None
 
 
-def test_client_warns_once_per_value_about_non_string_dictionary_keys(
-    connect: Connect, node: NodeProcess, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_non_string_dictionary_key_is_refused_in_writes_and_messages(connect, node):
     client = connect(url(node))
-    client.set("tiers/no", {"42": [42, {"a": None}]})
-    client.set("tiers/set", {42: "gold", 43: "silver"})
-    client.batch([Write("tiers/no", 1), Write("tiers/batch", {"a": [({None: 1},)]})])
-    client.send("t", {1.5: 1})
-    assert [line.partition(" was converted")[0] for line in caplog.messages] == [
-        "'tiers/set': The dictionary key 42",
-        "'tiers/batch': The dictionary key None",
-        "The dictionary key 1.5",
-    ]
-    assert [entry.data for entry in client.entries("tiers/set")] == [{"42": "gold", "43": "silver"}]
+    query = Message(sender=node.client.node_id(), topic="t", value=None, reply="answers")
+    for call in (
+        lambda: client.set("tiers/set", {42: "gold"}),
+        lambda: client.batch([Write("tiers/fine", 1), Write("tiers/batch", {"a": [({None: 1},)]})]),
+        lambda: client.send("t", {1.5: 1}),
+        lambda: client.send_many([("t", 1), ("t", {True: 1})]),
+        lambda: list(client.ask("t", {1: 1}, wait=0.1)),
+        lambda: client.reply(query, {1: 1}),
+    ):
+        with pytest.raises(BadRequest, match="keys in JSON must be strings"):
+            call()
+    assert list(client.entries("tiers/")) == []
+
+
+def test_set_and_batch_return_value_that_get_returns(connect, node):
+    client = connect(url(node))
+    rng = random.Random(0)
+    floats = [rng.uniform(-1, 1) * 10 ** rng.randint(-30, 30) for _ in range(500)]
+    value = {"a": (1, HTTPStatus.OK), "b": [2.0, -0.0, 2.0**60, 10**18, 1e20, 1e21, *floats]}
+    entry = client.set("returned/set", value)
+    change, deletion = client.batch([Write("returned/batch", value), Write(entry.key, delete=True)])
+    value.clear()
+    assert repr(entry.value) == repr(change.value) == repr(client.get("returned/batch").value)
+    assert deletion.value is None
 
 
 def test_client_logs_warnings_from_node_responses(

@@ -44,6 +44,7 @@ def node(url: str | None, token: str | None, *, safe_to_repeat: bool = False) ->
     `UNREACHABLE` invites a retry. After a request that may have taken effect, it is therefore used
     only if the command is `safe_to_repeat`.
     """
+    refuse_empty_url(url)
     _load_httpx()
     from gossipnode.client import Client, ClientError, Unreachable
     from gossipnode.client.address import with_path_advice
@@ -78,6 +79,13 @@ def node(url: str | None, token: str | None, *, safe_to_repeat: bool = False) ->
         raise Failure(line, code) from error
     finally:
         CLIENT_LOG.removeHandler(handler)
+
+
+def refuse_empty_url(url: str | None) -> None:
+    """Raise `Failure` if `--url` is empty, so that an unset variable can't select another node."""
+    if url == "":
+        line = "--url is empty. If its value comes from a variable, check that it is set."
+        raise Failure(line, ExitCode.USAGE)
 
 
 def _load_httpx() -> None:

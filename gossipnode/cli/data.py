@@ -1,6 +1,5 @@
 """`gossipnode get`, `set`, `delete` and `list`."""
 
-import sys
 from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias
 
 import typer
@@ -10,11 +9,11 @@ from gossip.utils.prefixes import warn_of_star
 from gossipnode.cli.connection import node, read_entry
 from gossipnode.cli.exit_codes import ExitCode, Failure
 from gossipnode.cli.options import (
-    EMPTY_URL,
     CopiesText,
     Json,
     Key,
     Parse,
+    String,
     Token,
     Url,
     Value,
@@ -25,26 +24,18 @@ from gossipnode.cli.output import (
     as_json,
     as_text,
     counted,
-    parsed,
     print_line,
     print_stderr,
     print_value,
-    read_input,
     show,
     waiting,
-    warn_of_dash,
 )
+from gossipnode.cli.values import read_value
 
 if TYPE_CHECKING:
     from gossipnode.client import Change, Client, Copies, Entry
 
 _RUN_AGAIN: Final = "Run the same command again to delete any remaining keys."
-_AS_STRING: Final = "The value is stored as a string."
-_NO_INPUT: Final = "VALUE was omitted, and standard input had no data."
-_EQUALS_IN_KEY: Final = (
-    "The whole argument, including the `=`, is used as the key. To give a key and a value, separate"
-    " them with a space: `gossipnode set KEY VALUE`."
-)
 
 IfVersion: TypeAlias = Annotated[
     int | None,
@@ -86,6 +77,7 @@ def set_value(
     url: Url = None,
     token: Token = None,
     parse: Parse = False,
+    string: String = False,
     ttl: Annotated[
         float | None, typer.Option(help="Expire the key after this many seconds.")
     ] = None,
@@ -105,14 +97,7 @@ def set_value(
     if if_absent and if_version:
         raise Failure("Use either --if-absent or --if-version, but not both.", ExitCode.USAGE)
     nodes = parsed_copies(copies)
-    warn_of_dash(value)
-    given = _read_value(key) if value is None else value
-    wanted = parsed(given) if parse else given
-    if not parse and sys.stderr.isatty():
-        if given.lstrip()[:1] in {"{", "["}:
-            print_stderr(f"{_AS_STRING} To store it as JSON, add --parse.")
-        elif (word := given.strip().lower()) in {"true", "false"}:
-            print_stderr(f"{_AS_STRING} To store a boolean, replace it with `{word} --parse`.")
+    wanted = read_value(value, parse=parse, string=string, key=key)
     with node(url, token) as client:
         entry = client.set(
             key, wanted, ttl=ttl, if_absent=if_absent, if_version=if_version, copies=nodes
@@ -121,24 +106,7 @@ def set_value(
         print_entry(entry, whole=True)
 
 
-def _read_value(key: str) -> str:
-    """Read the value from standard input, and print advice if VALUE may have been forgotten."""
-    if sys.stdin.isatty():
-        if "=" in key:
-            print_stderr(_EQUALS_IN_KEY)
-        print_stderr(
-            "Reading the value from the terminal, because VALUE was omitted. Press Ctrl-D on an"
-            " empty line to finish, or Ctrl-C to cancel."
-        )
-        return read_input()
-    value = read_input()
-    if not value:
-        print_stderr(f"The value is empty. {_EQUALS_IN_KEY if '=' in key else _NO_INPUT}")
-    return value
-
-
 def delete(
-    ctx: typer.Context,
     key: Key,
     url: Url = None,
     token: Token = None,
@@ -166,10 +134,6 @@ def delete(
         raise Failure(
             "--dry-run needs --prefix. To check one key, use `gossipnode get`.", ExitCode.USAGE
         )
-    if prefix and "" in (url, ctx.find_root().params["url"]):
-        # Don't fall back to the default URL. An unset variable in a script could otherwise delete
-        # keys in the wrong cluster.
-        raise Failure(EMPTY_URL, ExitCode.USAGE)
     nodes = parsed_copies(copies)
     if prefix:
         warn_of_star(key, print_stderr)

@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, NamedTuple
 import typer
 from typer.core import TyperCommand
 
+from gossipnode.cli.connection import refuse_empty_url
 from gossipnode.cli.exit_codes import ExitCode, Failure
-from gossipnode.cli.options import COPIES, EMPTY_URL
+from gossipnode.cli.options import COPIES
 
 if TYPE_CHECKING:
     from argparse import ArgumentParser, Namespace
@@ -112,9 +113,7 @@ def _refuse_unused(name: str, given: "Namespace") -> None:
         )
     if given.url is None:
         raise Failure(_needs_url("--token", name), ExitCode.USAGE)
-    if not given.url:
-        # Reject an empty URL, or an unset variable in a script would make the command run locally.
-        raise Failure(EMPTY_URL, ExitCode.USAGE)
+    refuse_empty_url(given.url)
 
 
 def _needs_url(option: str, name: str) -> str:

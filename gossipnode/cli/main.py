@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 _AFTER_DASHES: Final = (
     "An argument that begins with a dash goes after the options and `--`, as in"
-    " `gossipnode set KEY -- -1`."
+    " `gossipnode set KEY --parse -- -1`."
 )
 
 

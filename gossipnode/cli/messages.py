@@ -1,16 +1,15 @@
 """`gossipnode send`, `listen` and `ask`."""
 
-import sys
 from collections.abc import Iterable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Annotated, Any, TypeAlias
+from typing import TYPE_CHECKING, Annotated, TypeAlias
 
 import typer
 
 from gossipnode.cli.connection import node
 from gossipnode.cli.exec_handler import Program, Report, deliver, follow
 from gossipnode.cli.exit_codes import ExitCode, Failure
-from gossipnode.cli.options import Json, Parse, Token, Url, Value, prefix_argument
+from gossipnode.cli.options import Json, Parse, String, Token, Url, Value, prefix_argument
 from gossipnode.cli.output import (
     as_json,
     as_text,
@@ -18,10 +17,9 @@ from gossipnode.cli.output import (
     parsed,
     print_line,
     print_stderr,
-    read_input,
     tab_line,
-    warn_of_dash,
 )
+from gossipnode.cli.values import read_value
 
 if TYPE_CHECKING:
     from gossipnode.client import Client, Gap, Message
@@ -42,9 +40,10 @@ def send(
     token: Token = None,
     to: To = None,
     parse: Parse = False,
+    string: String = False,
 ) -> None:
     """Send a message to the programs that are listening now."""
-    given = _value(value, parse=parse)
+    given = read_value(value, parse=parse, string=string)
     with node(url, token) as client:
         client.send(topic, given, to=to)
 
@@ -56,6 +55,7 @@ def ask(
     token: Token = None,
     to: To = None,
     parse: Parse = False,
+    string: String = False,
     wait: Annotated[
         float, typer.Option(metavar="SECONDS", help="Wait this long for replies.")
     ] = 5.0,
@@ -77,7 +77,7 @@ def ask(
         if count not in {None, 1}:
             raise Failure("--count must be 1 when you use --to. Remove --count.", ExitCode.USAGE)
         count = 1
-    given = _value(value, parse=parse)
+    given = read_value(value, parse=parse, string=string)
     replied: set[str] = set()
     with node(url, token) as client, client.ask(topic, given, to=to, wait=wait) as replies:
         for reply in replies:
@@ -193,11 +193,3 @@ def _described(message: "Message") -> str:
     payload = {"from": message.sender, "topic": message.topic, "value": message.value}
     more = {name: text for name, text in (("to", message.to), ("reply", message.reply)) if text}
     return as_json({"event": "message"} | payload | more)
-
-
-def _value(argument: str | None, *, parse: bool) -> Any:
-    warn_of_dash(argument)
-    if argument is None:
-        # Don't wait for input from a terminal, because many messages don't need a value.
-        argument = "" if sys.stdin.isatty() else read_input()
-    return parsed(argument) if parse else argument

@@ -10,6 +10,7 @@ import typer
 
 from gossip import __version__
 from gossip.utils.prefixes import warn_of_star
+from gossipnode.cli.connection import refuse_empty_url
 from gossipnode.cli.exit_codes import ExitCode, Failure
 from gossipnode.cli.output import print_line, print_stderr
 
@@ -47,10 +48,12 @@ Value: TypeAlias = Annotated[
     ),
 ]
 Parse: TypeAlias = Annotated[
-    bool, typer.Option("--parse", help="Parse VALUE as JSON. By default, it is a string.")
+    bool, typer.Option("--parse", help="Parse VALUE as JSON, such as false, 10 or [1, 2].")
 ]
-
-EMPTY_URL: Final = "--url is empty. If its value comes from a variable, check that it is set."
+String: TypeAlias = Annotated[
+    bool,
+    typer.Option("--string", help="Use VALUE as a string, even if it looks like JSON or is empty."),
+]
 
 MAX_COMPLETIONS: Final = 50
 """The maximum number of keys that shell completion offers."""
@@ -116,6 +119,7 @@ def global_options(
     ] = None,
 ) -> None:
     """Run a node, or work with the keys, members and messages of a cluster."""
+    refuse_empty_url(url)
     # Pass the options on as environment variables, which the subcommands' own options read.
     given = {"GOSSIP_URL": url, "GOSSIP_TOKEN": token}
     os.environ.update({name: text for name, text in given.items() if text})

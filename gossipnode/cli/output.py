@@ -5,8 +5,6 @@ keeps the tabs and newlines of a value.
 """
 
 import json
-import os
-import stat
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
@@ -46,19 +44,6 @@ Row = tuple[str, ...]
 def read_input() -> str:
     """Return standard input as a string. Raises `Failure` if it is too large or isn't UTF-8."""
     return decoded(sys.stdin.buffer.read(MAX_INPUT_BYTES + 1), "The input")
-
-
-def warn_of_dash(value: str | None) -> None:
-    """Print a hint if the value is `-` and input is piped, since `-` often means "read stdin".
-
-    We still use the dash literally. Reading standard input inside a shell's `while read` loop would
-    consume the loop's remaining lines.
-    """
-    if value != "-" or sys.stdin is None:
-        return
-    # Skip the hint for terminals and `/dev/null`, which are both character devices.
-    if not stat.S_ISCHR(os.fstat(sys.stdin.fileno()).st_mode):
-        print_stderr("The value is a literal dash. To read it from standard input, omit VALUE.")
 
 
 def decoded(read: bytes, source: str) -> str:

@@ -56,12 +56,11 @@ def test_import_says_that_it_reads_from_terminal(script, node):
 
 def test_set_shows_usage_for_key_with_equals_sign_only_without_value(script, node):
     ended = script("set", "equals/a=b")
-    assert (ended.code, ended.output) == (0, "")
+    assert (ended.code, ended.output) == (2, "")
     assert "set KEY VALUE" in ended.errors
     assert script("set", "equals/c=d", given="piped") == Ended(0, "")
-    assert script("set", "equals/e=f", "") == Ended(0, "")
+    assert script("set", "equals/e=f", "", "--string") == Ended(0, "")
     assert node.client.data("equals/") == {
-        "equals/a=b": "",
         "equals/c=d": "piped",
         "equals/e=f": "",
     }
@@ -125,28 +124,3 @@ def test_health_shows_remedy_for_each_reason_only_on_terminal(tmp_path):
     advice = explain_reason("bootstrap").advice
     assert advice in unwrapped(shown)
     assert advice not in unwrapped(piped)
-
-
-def test_set_warns_if_value_is_omitted_and_input_is_empty(node, script):
-    done = script("set", "unset/host", given="")
-    assert done.code == 0
-    assert "VALUE was omitted" in done.errors
-    assert node.client.data("unset/") == {"unset/host": ""}
-    assert script("set", "unset/host", "").errors == ""
-
-
-@pytest.mark.parametrize(("value", "meant"), [("false", False), ("False", False), ("TRUE", True)])
-def test_set_on_terminal_gives_working_hint_for_boolean(node, script, value, meant):
-    shown = on_terminal(script.environment, "set", "flags/sale", value)
-    assert node.client.data("flags/") == {"flags/sale": value}
-    [remedy] = re.findall(r"stored as a string.*`(.*)`", shown.output + shown.errors)
-    assert on_terminal(script.environment, "set", "flags/sale", *remedy.split()) == Ended(0, "")
-    assert node.client.data("flags/")["flags/sale"] is meant
-
-
-def test_set_gives_no_hint_for_boolean_in_script(script):
-    assert script("set", "scripted", "false") == Ended(0, "")
-
-
-def test_set_on_terminal_gives_no_hint_for_text_that_starts_like_boolean(script):
-    assert on_terminal(script.environment, "set", "text", "false alarm") == Ended(0, "")

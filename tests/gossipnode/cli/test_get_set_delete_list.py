@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.clients.cli_process import Ended, Script, on_terminal
+from tests.support.clients.cli_process import Ended, Script
 from tests.support.network.closed_port import CLOSED
 from tests.support.nodes.node_process import NodeProcess
 
@@ -14,7 +14,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.mark.parametrize("text", ["", '{"a": 1.10}', "$(id) `id` ü\n\x1b"])
 def test_get_prints_string_exactly_as_set(script: Script, node: NodeProcess, text: str) -> None:
-    assert script("set", "text", "--", text) == Ended(0, "")
+    assert script("set", "text", "--string", "--", text) == Ended(0, "")
     assert node.client.read("text").json["data"] == text
     assert script("get", "text") == Ended(0, f"{text}\n")
 
@@ -34,18 +34,9 @@ def test_error_for_value_starting_with_dash_suggests_double_dash(
 ) -> None:
     done = script("set", "minus", value)
     assert done.code == 2
-    assert "`gossipnode set KEY -- -1`" in done.errors
-    assert script("set", "minus", "--", value) == Ended(0, "")
+    assert "`gossipnode set KEY --parse -- -1`" in done.errors
+    assert script("set", "minus", "--string", "--", value) == Ended(0, "")
     assert script("get", "minus").output == f"{value}\n"
-
-
-def test_dash_value_is_stored_literally_with_hint_if_stdin_is_piped(script: Script) -> None:
-    for command in ("set", "send"):
-        done = script(command, "dash", "-", given="piped")
-        assert done.code == 0
-        assert "omit VALUE" in done.errors
-    assert script("get", "dash").output == "-\n"
-    assert on_terminal(script.environment, "set", "dash", "-") == Ended(0, "")
 
 
 def test_json_output_includes_all_entry_fields(script: Script) -> None:
@@ -62,7 +53,7 @@ def test_json_output_includes_all_entry_fields(script: Script) -> None:
 
 def test_list_prints_one_line_per_key(script: Script) -> None:
     for key, value in (("list/b", "two\nlines"), ("list/a", "1"), ("list/\t", "tab")):
-        script("set", key, value)
+        script("set", key, value, "--string")
     assert script("list", "list/").output.splitlines() == [
         "list/\\u0009\ttab",
         "list/a\t1",
@@ -78,13 +69,17 @@ def test_url_option_is_accepted_before_subcommand(script: Script, tmp_path: Path
 
 
 def test_errors_print_one_line_with_specific_exit_code(script: Script, tmp_path: Path) -> None:
-    version = json.loads(script("set", "codes", "1", "--json").output)["version"]
+    version = json.loads(script("set", "codes", "1", "--parse", "--json").output)["version"]
     away = Script(f"http://127.0.0.1:{CLOSED}", tmp_path)
     for done, code, line in (
         (script("get", "missing"), 3, "Key 'missing' not found"),
         (script("delete", "missing"), 3, "Key 'missing' not found"),
-        (script("set", "codes", "2", "--if-absent"), 4, "'codes' has a value"),
-        (script("set", "codes", "2", "--if-version", "1"), 4, "'codes' does not have the"),
+        (script("set", "codes", "2", "--parse", "--if-absent"), 4, "'codes' has a value"),
+        (
+            script("set", "codes", "2", "--parse", "--if-version", "1"),
+            4,
+            "'codes' does not have the",
+        ),
         (script("delete", "codes", "--if-version", "1"), 4, "'codes' does not have the"),
         (
             away("get", "codes"),
@@ -96,12 +91,12 @@ def test_errors_print_one_line_with_specific_exit_code(script: Script, tmp_path:
             2,
             "'localhost' can't be used as a node's URL",
         ),
-        (script("set", "k" * 513, "1"), 2, "A key has 1 to 512 bytes, this one 513"),
+        (script("set", "k" * 513, "1", "--parse"), 2, "A key has 1 to 512 bytes, this one 513"),
     ):
         assert (done.code, done.output) == (code, "")
         [error] = done.errors.splitlines()
         assert error.startswith(f"gossipnode: {line}")
-    assert script("set", "codes", "2", "--if-version", str(version)) == Ended(0, "")
+    assert script("set", "codes", "2", "--parse", "--if-version", str(version)) == Ended(0, "")
     assert script("delete", "codes") == Ended(0, "")
 
 
@@ -114,7 +109,7 @@ def test_unreachable_error_in_django_project_suggests_manage_py_shell(tmp_path):
 
 def test_delete_prefix_supports_dry_run_and_rejects_empty_prefix(script: Script) -> None:
     for key in ("tree", "tree/a", "tree/b"):
-        script("set", key, "1")
+        script("set", key, "1", "--parse")
     listed = script("delete", "--prefix", "tree/", "--dry-run")
     assert listed == (0, "tree/a\ntree/b\n", "gossipnode: would delete 2 keys\n")
     for options in (("--prefix", ""), ("tree", "--dry-run"), ("--prefix", "t", "--if-version=1")):

@@ -33,7 +33,7 @@ def test_hint_is_printed_only_for_prefixes(command, hints, capfd):
 
 @pytest.mark.slow
 def test_star_still_matches_literal_asterisk(script):
-    assert script("set", "star/*a", "1").code == 0
+    assert script("set", "star/*a", "1", "--string").code == 0
     listed = script("list", "star/*")
     assert (listed.code, listed.output) == (0, "star/*a\t1\n")
     assert HINT in listed.errors

@@ -17,8 +17,8 @@ def test_token_is_read_from_option_or_environment(tmp_path: Path) -> None:
         free_port(), tmp_path / "node", settings={"GOSSIP_API_TOKENS": "secret"}
     ) as node:
         stranger = Script(url(node), tmp_path)
-        refused = stranger("set", "key", "1")
+        refused = stranger("set", "key", "1", "--string")
         assert refused.code == 6
         assert refused.errors.startswith("gossipnode: Writing needs a bearer token")
-        assert stranger("set", "key", "1", "--token", "secret").code == 0
+        assert stranger("set", "key", "1", "--string", "--token", "secret").code == 0
         assert Script(url(node), tmp_path, GOSSIP_TOKEN="secret")("delete", "key").code == 0

@@ -102,11 +102,11 @@ def test_export_example_lists_only_keys_that_staging_wrote_or_deleted(
     tmp_path: Path, node: NodeProcess, shell: ManualShell
 ) -> None:
     [search] = re.findall(r"gossipnode export .*STAGING_ID", text_of(PAGE))
-    shell.run(Command("gossipnode set kept 1 && gossipnode set deleted 1"))
+    shell.run(Command("gossipnode set kept x && gossipnode set deleted x"))
     settings = LONG_TIMEOUTS | {"GOSSIP_BOOTSTRAP_PEERS": node.url, "GOSSIP_NODE_NAME": "staging"}
     with NodeProcess(free_ports(1)[0], tmp_path / "staging", settings=settings) as staging:
         url = f"--url http://localhost:{staging.port}"
-        shell.run(Command(f"gossipnode set added 1 {url} && gossipnode delete deleted {url}"))
+        shell.run(Command(f"gossipnode set added x {url} && gossipnode delete deleted {url}"))
         member = shell.execute("gossipnode members | grep staging").stdout
         staging.stop()
     shell.replacements = {"STAGING_ID": member.split()[-1]}

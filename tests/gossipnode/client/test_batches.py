@@ -20,6 +20,7 @@ from gossipnode.client import (
     batches,
     endpoints,
     in_batches,
+    messages,
 )
 from tests.gossipnode.client.both_clients import Connect
 from tests.gossipnode.client.responses import answer, refused
@@ -166,21 +167,28 @@ def test_set_and_batch_return_value_that_get_returns(connect, node):
     assert deletion.value is None
 
 
-def test_client_logs_warnings_from_node_responses(
-    connect: Connect, node: NodeProcess, caplog: pytest.LogCaptureFixture
-) -> None:
-    client = connect(url(node))
-    client.set("rounded/no", {"warnings": [{"message": "a value"}]})
-    client.set("rounded/set", 2**60 + 1)
-    client.batch([Write("rounded/no", 1), Write("rounded/batch", [2**60 + 1])])
-    client.merge([b'{"key":"rounded/merge","value":%d,"version":1}' % (2**60 + 1)])
-    client.send("t", 2**60 + 1)
-    assert list(client.ask("t", 2**60 + 1, wait=0.1)) == []
-    *writes, sent, asked = caplog.messages
-    keys = [line.split(":")[0] for line in writes]
-    assert keys == ["'rounded/set'", "'rounded/batch'", "'rounded/merge'"]
-    assert "round" in sent
-    assert asked == sent
+def test_number_that_would_be_rounded_raises_bad_request(connect, node):
+    client, large = connect(url(node)), 2**60 + 1
+    for call in (
+        lambda: client.set("rounded/set", large),
+        lambda: client.batch([Write("rounded/fine", 1), Write("rounded/batch", [large])]),
+        lambda: client.merge([b'{"key":"rounded/merge","value":%d,"version":1}' % large]),
+        lambda: client.send("t", large),
+        lambda: list(client.ask("t", large, wait=0.1)),
+    ):
+        with pytest.raises(BadRequest, match=f"{large}.*string") as raised:
+            call()
+        assert (raised.value.reason, raised.value.effect) == ("invalid", "none")
+    assert list(client.entries("rounded/")) == []
+
+
+def test_client_logs_warnings_from_release_0_13(caplog):
+    call = endpoints.set_value("k", 2**60 + 1, ttl=None, if_version=None)
+    body = {"success": True, "version": 1, "warnings": [{"key": "k", "message": "Rounded"}]}
+    assert call.parse_response(answer(201, body, "POST")).value == 1152921504606847000
+    headers = {"Content-Type": "text/event-stream", "Gossip-Warnings": '[{"message": "Changed"}]'}
+    messages.check_events(answer(200, b"", "POST", **headers))
+    assert caplog.messages == ["'k': Rounded", "Changed"]
 
 
 def test_response_warnings_are_logged_even_if_replication_times_out(

@@ -13,7 +13,7 @@ from django.contrib import admin, messages
 from django.contrib.admin.models import DELETION, LogEntry
 from django.contrib.admin.utils import quote
 from django.contrib.admin.views.main import ChangeList
-from django.core.exceptions import PermissionDenied
+from django.core.exceptions import BadRequest, PermissionDenied
 from django.db import DatabaseError, router
 from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
@@ -263,6 +263,10 @@ class EntryAdmin(GossipAdmin):
         SQLite allows only one writer at a time. The transaction would hold the write lock while
         this view waits for the node, which needs the same lock to store the entry.
         """
+        # A WSGI server ends the body early if the browser disconnects, which would cut the value.
+        is_form = request.content_type == "application/x-www-form-urlencoded"
+        if is_form and len(request.body) < int(request.META.get("CONTENT_LENGTH") or 0):
+            raise BadRequest("The form is incomplete.")
         view: Any = self._changeform_view  # type: ignore[attr-defined]  # left out of the stubs
         # Decode the ID a second time, because the link in Django's success message is
         # percent-encoded twice. This can't alter a key that contains `%`, because the admin escapes

@@ -1,6 +1,7 @@
 """Adding, changing and deleting one entry in the admin, through the forms that it renders."""
 
 import time
+from io import BytesIO
 from urllib.parse import unquote
 
 import pytest
@@ -329,3 +330,16 @@ def test_choosing_other_existing_key_after_conflict_does_not_overwrite_value(cli
     assert 'Its current value is "kept"' in messages(page)[0]
     read_form(page).submit()
     assert (stored(), stored("other")) == (b'"theirs"', b"1")
+
+
+def test_form_that_was_cut_off_stores_nothing(client: Client, fake) -> None:
+    token = open_form(client, ADD)["csrfmiddlewaretoken"]
+    sent = f"csrfmiddlewaretoken={token}&key=limit&value=25000&seen=0".encode()
+    response = client.post(
+        ADD,
+        sent,
+        content_type="application/x-www-form-urlencoded",
+        **{"wsgi.input": BytesIO(sent.removesuffix(b"000&seen=0"))},
+    )
+    assert response.status_code == 400
+    assert "limit" not in fake._entries

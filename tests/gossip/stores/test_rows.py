@@ -38,7 +38,7 @@ entries = st.builds(
     Entry,
     key=st.text(min_size=1, max_size=20),
     version=st.integers(1, MAX_VERSION),
-    value=st.none() | st.sampled_from([b"null", b"0", b'"\xc3\xa4\\u0000"', b'{"a":[1.5,true]}']),
+    raw=st.none() | st.sampled_from([b"null", b"0", b'"\xc3\xa4\\u0000"', b'{"a":[1.5,true]}']),
     expires_at=st.none() | st.integers(1, MAX_VERSION),
     timestamp=st.integers(0, MAX_VERSION),
     origin=st.none() | st.text(max_size=5),

@@ -93,7 +93,18 @@ def writes(texts: list[msgspec.Raw]) -> Iterator[services.Write]:
             ttl=parsed.lifetime,
             only_if=only_if,
         )
-    refuse_repeated_names(msgspec.json.encode(texts), msgspec.json.encode(kept))
+    # Check all writes at once, which is faster. Only an error needs to know which write it is in.
+    try:
+        refuse_repeated_names(msgspec.json.encode(texts), msgspec.json.encode(kept))
+    except EntryFault:
+        for text, parsed in zip(texts, kept, strict=True):
+            try:
+                refuse_repeated_names(bytes(text), b"")
+            except EntryFault as fault:
+                raise EntryFault(
+                    fault.reason, f"{parsed.key[: LIMITS.key]!r}: {fault}", parsed.key
+                ) from None
+        raise
 
 
 def _key(text: msgspec.Raw) -> str | None:

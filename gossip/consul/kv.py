@@ -16,6 +16,7 @@ from gossip.api.responses import json_text
 from gossip.api.scopes import require_right, rights_of
 from gossip.consul.base import QueryView, UnsupportedFeature, integer
 from gossip.consul.blocking import SMALL_BODY_BYTES, Concerns, any_change, require_complete
+from gossip.core.errors import Unsure
 from gossip.formats.consul import is_ambiguous, value_to_store
 from gossip.services import Absent, All, AtVersion, Change, ChangeKind, Condition, Entry, Present
 
@@ -81,8 +82,7 @@ class KvView(QueryView):
             raise UnsupportedFeature("values that are not UTF-8") from None
         only_if, entry = _condition(request), None
         if is_ambiguous(text) and not isinstance(only_if, Absent):
-            # If the node can't tell what the key holds, this raises. A guess could change its type.
-            entry = await services.aget(services.checked_key(self.key))
+            entry = await _current(services.checked_key(self.key))
             if isinstance(only_if, All):
                 # The version in `cas` may arrive after this read, with a value of another type.
                 only_if = All((*only_if.parts, AtVersion(entry.version) if entry else Absent()))
@@ -210,6 +210,17 @@ def _value(entry: Entry) -> bytes:
     """Return a value as Consul's bytes: plain UTF-8 for a string, and JSON for any other type."""
     value = cast("bytes", entry.raw)
     return msgspec.json.decode(value, type=str).encode() if value.startswith(b'"') else value
+
+
+async def _current(key: str) -> Entry | None:
+    """Return a key's entry. Raise if the node can't tell, because a guess could change its type."""
+    try:
+        return await services.aget(key)
+    except Unsure as error:
+        # A corrupt key has no type left to keep, and writing it again is how it is repaired.
+        if error.reason != "damaged":
+            raise
+        return None
 
 
 def _pair(entry: Entry) -> dict[str, object]:

@@ -148,6 +148,7 @@ class Reader:
             if not self._wants(key := _key(pair, item.line), item.line):
                 continue
             text = _consul_text(key, pair, item)
+            _fields(key, item)
             if key.endswith("/") and not text:
                 self.left_out["folders"] += 1
                 continue
@@ -242,7 +243,7 @@ class Reader:
         expires_at = None if given is None else fields.integer(given)
         if given is not None and expires_at is None:
             _refuse_key(item, key, CAUSES["expiry"])
-        return Entry(key, 1, self._value(key, item, _value_text(key, item)), expires_at)
+        return Entry(key, 1, self._value(key, item, bytes(_fields(key, item)["value"])), expires_at)
 
     def _value(self, key: str, item: Value, text: bytes) -> bytes:
         try:
@@ -309,9 +310,10 @@ def _check_names(key: str, item: Value, *, strict: bool) -> None:
         _refuse_key(item, key, str(fault))
 
 
-def _value_text(key: str, item: Value) -> bytes:
+def _fields(key: str, item: Value) -> dict[str, msgspec.Raw]:
+    """Return the JSON text of each field of an entry, and refuse an entry that repeats one."""
     try:
-        return bytes(decode_members(item.text.encode())["value"])
+        return decode_members(item.text.encode())
     except EntryFault as fault:
         _refuse_key(item, key, str(fault))
 

@@ -78,7 +78,7 @@ def parsed(text: str) -> Any:
     except (ValueError, RecursionError) as error:
         raise Failure(
             f"The value is not JSON: {error}. JSON needs double quotes around names and strings,"
-            """ as in '{"on": true}'. To use the value as a plain string, omit --parse.""",
+            """ as in '{"on": true}'. To use it as text, replace --parse with --string.""",
             ExitCode.USAGE,
         ) from error
     return value

@@ -303,8 +303,13 @@ def _keep_types(client: Client, plan: ImportPlan) -> None:
     """Choose the types of Consul values, or raise if the node can't tell what a key holds."""
     # Read each key, because a listing omits corrupt keys and those outside a token's scope.
     for entry in Progress("compared", len(plan.spool)).through(plan.spool):
-        if is_ambiguous(entry.data) and (held := client.get(entry.key)) is not None:
-            plan.keep_type(entry, json_text(held.value))
+        try:
+            if is_ambiguous(entry.data) and (held := client.get(entry.key)) is not None:
+                plan.keep_type(entry, json_text(held.value))
+        except Unavailable as error:
+            # A corrupt key has no type left to keep, and this import is how it is repaired.
+            if error.reason != "damaged":
+                raise
 
 
 def _common_prefix(first: str, last: str) -> str:

@@ -14,7 +14,7 @@ import re
 from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
-from decimal import ROUND_HALF_EVEN, ROUND_HALF_UP, Context, Decimal, InvalidOperation
+from decimal import ROUND_HALF_UP, Context, Decimal
 from typing import Any, Final, TypeAlias
 
 import msgspec
@@ -261,17 +261,16 @@ def _check_integer(digits: str) -> None:
 
 def _is_printed_from(number: float, text: str) -> bool:
     """Whether `text` is the double's shortest form, or the double rounded to the digits given."""
-    try:
-        given = Decimal(text)
-    except InvalidOperation:  # The exponent is too long.
-        return False
-    # Like JavaScript, `repr` writes the shortest digits that identify the double.
-    if given == Decimal(repr(number)):
+    digits = text.lower().partition("e")[0].replace(".", "").lstrip("-0")
+    if not (number and digits):
+        return not digits
+    # `number` is the double that is closest to `text`, so equal digits imply an equal exponent.
+    if f"{abs(number):.{len(digits) - 1}e}".replace(".", "").partition("e")[0] == digits:
         return True
-    # At a tie, C and Python round to the even digit, but Java and JavaScript round away from zero.
-    digits = len(given.as_tuple().digits)
-    roundings = (Context(digits, each) for each in (ROUND_HALF_EVEN, ROUND_HALF_UP))
-    return any(context.create_decimal_from_float(number) == given for context in roundings)
+    # Like JavaScript, `repr` writes the shortest digits that identify the double. At a tie, C and
+    # Python round to the even digit, as above, but Java and JavaScript round away from zero.
+    given, half_up = Decimal(text), Context(len(digits), ROUND_HALF_UP, traps=[])
+    return given == Decimal(repr(number)) or given == half_up.create_decimal_from_float(number)
 
 
 def _inexact(problem: str) -> EntryFault:

@@ -55,6 +55,10 @@ async def test_repeated_field_of_request_is_refused(client, fake, door):
     assert await fake.held() == []
 
 
+async def test_repeated_field_in_batch_is_reported_with_its_key(client, fake):
+    assert (await send(client, "writes", '1,"value":2')).json()["key"] == "k"
+
+
 async def test_batch_with_two_lists_of_writes_is_refused(client, fake):
     body = '{"writes":[{"key":"a","value":1}],"writes":[{"key":"b","value":1}]}'
     assert (await client.post("/gossip/batch", content=body, headers=JSON)).status_code == 400

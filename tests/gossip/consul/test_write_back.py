@@ -5,6 +5,7 @@ import asyncio
 import httpx
 import pytest
 
+from gossip.core.errors import Unsure
 from gossip.core.replica.entries import Entry
 from tests.support.fakes.fake_node import FakeNode
 
@@ -60,6 +61,17 @@ async def test_node_that_cannot_read_key_refuses_only_ambiguous_body(
     assert (await client.put("/v1/kv/c?cas=0", content=b"false")).json() is True
     fake.catching_up = False
     assert await values(fake) == [b'"off"', b'"false"']
+
+
+async def test_corrupt_key_can_be_written_again(
+    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def corrupt(key):
+        raise Unsure("damaged", "the stored entry is corrupt")
+
+    monkeypatch.setattr(fake, "get", corrupt)
+    assert (await client.put("/v1/kv/a", content=b"5")).json() is True
+    assert await values(fake) == [b'"5"']
 
 
 @pytest.mark.parametrize("before", [[], [Entry("k", 3, b'"old"')]])

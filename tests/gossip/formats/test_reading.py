@@ -236,3 +236,9 @@ def test_missing_key_in_later_entry_is_reported_without_list_of_formats():
     with pytest.raises(ArchiveFault, match=r"^Error on line 3: .*`key`") as raised:
         read(text([*LISTED, {"value": 1}]))
     assert "formats" not in str(raised.value)
+
+
+def test_consul_entry_with_two_values_is_refused() -> None:
+    given = b'[{"key":"a","flags":0,"value":"MQ==","value":"Mg=="}]'
+    with pytest.raises(ArchiveFault, match="'value' twice"):
+        list(Reader([given], Limits(), 1))

@@ -9,7 +9,7 @@ from gossipnode.client import Client
 from tests.support.child_process import BackgroundProcess, clean_environment, run_command
 from tests.support.docs.manual import code_blocks, text_of
 from tests.support.network.ports import free_port
-from tests.support.nodes.cluster import Cluster
+from tests.support.nodes.cluster import Cluster, with_key
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.system import program
 from tests.support.waiting import eventually
@@ -26,7 +26,7 @@ members.data?.peers[0].nodeID;
 type Heard = components["schemas"]["MessageEvents"];
 export const left = (hello: Heard["hello"], query: Heard["message"]): number =>
   (query.deadline ?? Infinity) - hello.now;
-export const reasons: string[] | undefined = send.data?.warnings?.map((each) => each.reason);
+export const sent: number | undefined = send.data?.sent;
 """
 """TypeScript that checks the generated types.
 
@@ -63,8 +63,10 @@ def test_example_service_tracks_prices_and_answers_queries_after_node_restart(
 ) -> None:
     install(tmp_path, "eventsource")
     (tmp_path / "service.mjs").write_text(code("js"))
-    settings = {"GOSSIP_API_TOKENS": TOKEN}
-    with Cluster(tmp_path, 2, settings=settings) as cluster:
+    cluster = Cluster(tmp_path, 2, settings={"GOSSIP_API_TOKENS": TOKEN, **with_key(tmp_path)})
+    for client in cluster.clients:
+        client.token = TOKEN
+    with cluster:
         own, other = cluster.nodes
         variables = {"GOSSIP_URL": f"http://127.0.0.1:{own.port}", "GOSSIP_TOKEN": TOKEN}
         with Client(f"http://127.0.0.1:{other.port}", token=TOKEN) as asker:

@@ -36,9 +36,10 @@ Startup has these steps:
    its requests wait instead.
 5. Connect to the peers. When the node stops, it sends them its last writes and `leave`. It skips
    `leave` if a standby with Redis is going to take over.
-6. Run the project's jobs (`gossip.background`). Clients run them too, but `--no-web`, `--offline`
-   and development nodes don't. Publish changes on the channel layer (`gossip.layer`). If the layer
-   is shared, the worker publishes. If it is in memory, each process that runs jobs does.
+6. Run the project's jobs (`gossip.background`). Clients run them too, but a standalone `--no-web`,
+   `--offline` and development nodes don't. Publish changes on the channel layer (`gossip.layer`).
+   If the layer is shared, the worker publishes. If it is in memory, each process that runs jobs
+   does.
 
 A stop can interrupt startup, and undoes the steps in reverse order, except that the port is closed
 last. After a stop signal, a process that is serving requests first continues for
@@ -501,7 +502,8 @@ class Runner:
             return
         self.started.set()
         # Don't start jobs once the node is stopping, because nothing would cancel them.
-        if self._settings.offline or not self._role.has_port or self._stopping.is_set():
+        runs_jobs = self._role.has_port or (self._role is Role.WORKER and self._settings.embedded)
+        if self._settings.offline or not runs_jobs or self._stopping.is_set():
             return
         background.start(self._jobs)
         if any(self._published):

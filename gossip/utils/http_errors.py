@@ -110,7 +110,8 @@ HINTS: Final = {
     # The request had an effect, or may have had one.
     "unconfirmed": (
         "The write is stored and will replicate, so don't repeat it. Run `gossipnode members` to"
-        " see which nodes aren't responding."
+        " see which nodes aren't responding. If one is gone for good, remove it with"
+        " `gossipnode forget`."
     ),
     "unanswered": (
         "The request may or may not have taken effect. Check before you retry, for example by"

@@ -68,7 +68,7 @@ class _PendingWrite(msgspec.Struct, kw_only=True):
     """The entries to copy: the new ones, and the existing ones for keys that didn't change."""
     wanted: int | set[str]
     """The required number of copies. For `copies="all"`, this is instead the IDs of the other
-    members that must confirm the write: the active ones, except legacy nodes.
+    members that must confirm the write: all that haven't left, except legacy nodes.
     """
     due: float = 0.0
     """When to stop waiting for confirmations, in monotonic seconds."""
@@ -160,7 +160,10 @@ class CopyRequests:
             raise WriteRefused(
                 "copies", f"this node is not connected to all members: {abbreviate(far, str)}"
             )
-        return {each.node_id for each in records}
+        # A member that is down may still serve reads, or return with the old value.
+        for status in Status.SUSPECTED, Status.LOST:
+            records += (member.record for member in self._table.with_status(status))
+        return {each.node_id for each in records if each.native}
 
     def _status(self, peer: str) -> Status:
         member = self._table.get(peer)
@@ -273,6 +276,8 @@ class CopyRequests:
             wanted = write.wanted
             of = wanted if isinstance(wanted, int) else 1 + len(wanted | write.stored)
             detail = f"the write is made and spreads, but has only {copies} of {of} copies: {why}"
+            if not isinstance(wanted, int) and (silent := wanted - write.stored - write.refused):
+                detail += f"; not confirmed by {abbreviate(sorted(silent), self._display_name)}"
             if write.refused:
                 detail += (
                     f"; {abbreviate(sorted(write.refused), self._display_name)} could not store it"

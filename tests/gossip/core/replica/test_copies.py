@@ -16,6 +16,7 @@ from gossip.core.events import (
     StopRequested,
 )
 from gossip.core.limits import Limits
+from gossip.core.members.member import Verdict
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW
 from tests.gossip.core.replica.confirmed_writes import (
@@ -216,6 +217,31 @@ def test_copies_all_waits_for_every_non_legacy_member() -> None:
     asked = write(subject, "all")
     assert not answer(subject, 1, asked)
     assert outcome(answer(subject, 2, asked)) == (3, True)
+
+
+def cluster_with_member_down(verdict: Verdict) -> Subject:
+    """Return a node that is connected to `a`, and lists the member `down` with this verdict."""
+    subject = cluster(1)
+    down = record("down", capabilities=CURRENT)
+    subject.receive(1, rows(row(down, verdict, WALL + 60_000)))
+    return subject
+
+
+@pytest.mark.parametrize("verdict", [Verdict.SUSPECTED, Verdict.DEAD])
+def test_copies_all_reaches_other_members_and_then_names_member_that_is_down(
+    verdict: Verdict,
+) -> None:
+    subject = cluster_with_member_down(verdict)
+    assert subject.statuses()["down"] in {"suspected", "lost"}
+    [reply] = answer(subject, 1, write(subject, "all"))
+    assert outcome([reply]) == (2, False)
+    assert "only 2 of 3 copies" in reply.detail
+    assert reply.detail.endswith("not confirmed by down.example:3001")
+
+
+def test_copies_all_ignores_forgotten_member() -> None:
+    subject = cluster_with_member_down(Verdict.FORGOTTEN)
+    assert outcome(answer(subject, 1, write(subject, "all"))) == (2, True)
 
 
 def test_copies_all_on_single_node_succeeds_with_one_copy() -> None:

@@ -25,6 +25,10 @@ POLL_INTERVAL: Final = 0.02
 """Seconds between two checks of whether a waiting request can continue."""
 SETTLE_TIMEOUT: Final = 0.3
 """Seconds that a shutdown waits for pending writes. A commit normally takes milliseconds."""
+QUOTA_TOO_SMALL: Final = (
+    "the node is behind, because keys from its peers didn't fit into its storage quota"
+    " (GOSSIP_MAX_STATE_BYTES)"
+)
 
 
 class NodeState(Protocol):
@@ -36,6 +40,8 @@ class NodeState(Protocol):
     def catching_up(self) -> bool: ...
     @property
     def caught_up(self) -> bool: ...
+    @property
+    def complete(self) -> bool: ...
     @property
     def starting(self) -> bool: ...
     @property
@@ -95,6 +101,9 @@ def check_absence_is_certain(node: NodeState, key: str | None) -> None:
     if not node.caught_up:
         why = f"this node has not caught up with its cluster ({node.readiness_problem})"
         raise Incomplete("behind", why)
+    # Don't refuse a listing, which may also read the empty key. It is needed to delete keys.
+    if key and not node.complete:
+        raise Unsure("behind", QUOTA_TOO_SMALL)
 
 
 def plan_delete(

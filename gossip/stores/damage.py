@@ -17,6 +17,7 @@ from typing import Final
 from django.db import DatabaseError, connections
 from django.db.models import Exists, OuterRef, QuerySet
 
+from gossip.core.client_rules import QUOTA_TOO_SMALL
 from gossip.core.replica.entries import Entry
 from gossip.models import DamagedRow, EntryRow
 from gossip.stores.errors import REPLACE_FILE, explaining_errors, read_error
@@ -151,7 +152,7 @@ def _has_row() -> Exists:
 
 
 def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str) -> str | None:
-    """Return a message if the initial sync is unfinished or a key is damaged, or else None.
+    """Return a message if the database may be missing a key that exists, or else None.
 
     This checks `key` if it is given, and otherwise the keys that start with `prefix` and sort after
     `after`. It leaves the connection open.
@@ -162,6 +163,8 @@ def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str
     with explaining_errors(alias, read_error):
         if not is_complete(alias):
             return _BEHIND
+        if key and stored_sync_status(alias).shortfall:
+            return QUOTA_TOO_SMALL
         with connections[alias].cursor() as cursor:
             # Return early if nothing is quarantined, which is almost always the case. The full
             # query below would double the cost of a read.
@@ -180,7 +183,7 @@ def export_gap(alias: str) -> str | None:
     """Return the reason why an export or backup of the database may be incomplete, or None.
 
     Unlike `gap`, this supports databases of earlier releases. It also reports entries from peers
-    that were rejected because of the quota, which don't make reads fail.
+    that were rejected because of the quota, which don't make listings fail.
     """
     with explaining_errors(alias):
         # Report nothing if the database is from a release that had no quarantine table.
@@ -188,10 +191,7 @@ def export_gap(alias: str) -> str | None:
             return None
         sync_status = stored_sync_status(alias)
         if sync_status.shortfall:
-            return (
-                "the node is behind, because keys from its peers didn't fit into its storage quota"
-                " (GOSSIP_MAX_STATE_BYTES)"
-            )
+            return QUOTA_TOO_SMALL
         return _unrepaired(list(damaged_keys(alias))) if sync_status.complete else _BEHIND
 
 

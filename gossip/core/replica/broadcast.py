@@ -293,14 +293,14 @@ class Broadcaster:
         """Whether a link is blocked, and its queue is over half the size that would close it."""
         return link.blocked_since is not None and self._queue.fullness(link.id) > 0.5
 
-    def flush_soon(self) -> None:
-        """If `push` has queued new entries, flush now, or as soon as the rate limit allows."""
+    def flush_soon(self, *, at_once: bool = False) -> None:
+        """If `push` has queued new entries, flush when the rate limit allows, or `at_once`."""
         if not self._unflushed:
             return
         wait = self.pacer.due - self._context.now.monotonic
         # Flush early if a whole frame is queued. Waiting wouldn't save any frames, and a larger
         # flush later could overflow the connections.
-        if wait <= 0 or self._unflushed >= self._context.config.limits.frame_sent:
+        if at_once or wait <= 0 or self._unflushed >= self._context.config.limits.frame_sent:
             self.flush()
         else:
             self._flush_in(wait)

@@ -21,11 +21,14 @@ WITHOUT_VALUE = {
 without_value = pytest.mark.parametrize("entry", WITHOUT_VALUE.values(), ids=WITHOUT_VALUE)
 
 
-def node(entry=None, *, unsure=None, caught_up=False, catching_up=False, starting=False):
+def node(
+    entry=None, *, unsure=None, caught_up=False, full=False, catching_up=False, starting=False
+):
     return SimpleNamespace(
         get=lambda key: entry,
         why_key_may_exist=lambda key: unsure,
         caught_up=caught_up,
+        complete=caught_up and not full,
         catching_up=catching_up,
         starting=starting,
         readiness_problem=None,
@@ -45,6 +48,14 @@ def test_read_reports_absence_only_after_initial_sync(entry):
         with pytest.raises(Unsure) as raised:
             client_rules.read(node(entry, unsure=reason), "k", NOW)
         assert (type(raised.value), raised.value.reason) == (Unsure, reason)
+
+
+@without_value
+def test_node_that_rejected_keys_for_its_quota_reports_no_absence_but_allows_listing(entry):
+    full = node(entry, caught_up=True, full=True)
+    with pytest.raises(Unsure, match="GOSSIP_MAX_STATE_BYTES"):
+        client_rules.read(full, "k", NOW)
+    client_rules.check_absence_is_certain(full, None)
 
 
 @pytest.mark.parametrize("found", [LIVE, Unsure("damaged", "")], ids=["live", "damaged"])

@@ -18,7 +18,7 @@ from gossip.core.user_messages.outbound import signed_text
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MAX_POST_ITEMS, Ack, Post, Round
 from tests.support.core import core_handshake
-from tests.support.core.core_harness import ME, Subject, closed, notices, sent
+from tests.support.core.core_harness import ME, Subject, closed, notices, pushed, sent
 from tests.support.core.frames import WALL, Frame, key_of, record, row, rows
 
 ABLE: dict[str, Any] = {"capabilities": (NATIVE, CAPABILITY), "started": WALL}
@@ -65,6 +65,17 @@ def posts(effects: Iterable[Effect], link: int) -> list[Frame]:
 
 def send(subject: Subject, value: bytes = b"1", to: str = "", times: int = 1) -> list[Effect]:
     return subject.handle(SendRequested((Outgoing("t", value, to),) * times))
+
+
+def test_message_does_not_overtake_write_that_rate_limit_has_delayed() -> None:
+    subject = Subject(suspicion_timeout=1e6)
+    for link in range(1, 20):
+        subject.joined(link, f"n{link}", **ABLE)
+    earlier = [effect for key in range(60) for effect in subject.write(f"k{key}", b"1")]
+    assert "k59" not in pushed(earlier, 1)
+    effects = send(subject)
+    assert "k59" in pushed(effects, 1)
+    assert sent(effects, 1)[-1]["data"] == posts(effects, 1)[0]
 
 
 def test_messages_are_batched_and_sent_only_to_peers_with_message_support() -> None:

@@ -159,13 +159,18 @@ def test_node_too_full_to_replicate_all_keys_allows_list_and_delete_but_export_f
             eventually(lambda: mark(small) == "behind")
             script = command(small, tmp_path)
             assert small.client.is_ready()
-            assert (script("get", "other").code, asyncio.run(read_missing())) == (3, None)
+            assert script("get", "other").code == 5
+            with pytest.raises(Unavailable, match="GOSSIP_MAX_STATE_BYTES"):
+                asyncio.run(read_missing())
             assert script("list", "held").output == "held\t1\n"
             assert "deleted 1 key" in script("delete", "--prefix", "unwanted").errors
             with shell(small) as site_shell:
-                listed = "connect(), value('other'), len(list(services.entries(prefix='held')))"
-                eventually(lambda: site_shell(listed) == [True, None, 1])
+                listed = "connect(), len(list(services.entries(prefix='held')))"
+                eventually(lambda: site_shell(listed) == [True, 1])
+                assert "storage quota" in str(site_shell("services.get('other')"))
             check_copies(small, tmp_path, "held", by_url=True)
+        with shell(small) as site_shell:
+            assert "storage quota" in str(site_shell("services.get('other')"))
         check_copies(small, tmp_path, "held", by_url=False)
 
 

@@ -82,6 +82,8 @@ class ScriptedNode:
     def caught_up(self) -> bool:
         return not self.catching_up
 
+    complete = caught_up
+
     @property
     def readiness_problem(self) -> str | None:
         return "catching-up" if self.catching_up else None

@@ -13,8 +13,8 @@ from pathlib import Path
 
 BLOCK = 1_000
 """The number of ports in a block. They are handed out in rotation, to delay reuse."""
-LOWEST = 10_000
-"""The start of the first block, above the ports of usual servers."""
+LOWEST = 11_000
+"""The start of the first block, above usual servers and 10080, which browsers refuse to open."""
 
 
 class Block:

@@ -257,6 +257,8 @@ class BlockingQuery:
         result = Result()
         try:
             async for part in self._body():
+                # Check after each part, so that a listing stops as soon as it has to be refused.
+                require_complete()
                 result.add(part)
             result.concerns = self._concerns()
             result.version = self._version() if self._version else 0

@@ -5,7 +5,9 @@ can safely read them too.
 """
 
 import asyncio
+from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from itertools import islice
 from time import process_time
 from typing import TYPE_CHECKING, Protocol
 
@@ -14,6 +16,7 @@ import msgspec
 from gossip.core import client_rules
 from gossip.core.errors import Unsure, WriteRefused
 from gossip.core.events import Copies, ForgetRequested, KeyWrite, LinksWanted, TagRequested
+from gossip.core.limits import Limits
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.replica import uncertainty_message
@@ -39,6 +42,15 @@ STEPS_AT_ONCE = 4
 
 Processing a chunk takes about a millisecond. The limit keeps event loop iterations short, because a
 response to a health check or to a peer needs several iterations.
+"""
+
+SNAPSHOT_ENTRIES = Limits().batch_keys
+"""How many entries a listing takes at one moment, so that a short one never shows half a batch."""
+SNAPSHOT_TIME = 2.0
+"""Seconds after which a listing lets go of the entries that it took, but hasn't delivered yet.
+
+A client that stops reading would otherwise keep their values in memory after they are overwritten.
+With this limit, all such clients together keep only what was overwritten during this time.
 """
 
 _check_encodable = msgspec.msgpack.encode
@@ -135,7 +147,7 @@ class InProcessNode:
             return not self._driver.merging, entry
         # Don't trust a missing key until the node has handled its start event. Before that, the
         # node doesn't know whether its data is incomplete or corrupt.
-        sure = sequence > 0 and self._node.caught_up and not self._node.why_key_may_exist(key)
+        sure = sequence > 0 and self._node.complete and not self._node.why_key_may_exist(key)
         # Trust a missing key only if the node handled no event during the read (`sequence` is even
         # and unchanged). Otherwise, the node may have received the key and finished its initial
         # sync between our lookup and the check above.
@@ -168,20 +180,39 @@ class InProcessNode:
     ) -> AsyncIterator[list[Entry]]:
         """Yield chunks of the entries whose keys have `prefix` and sort after `after`.
 
-        Keys that are added during the iteration may be missed. If the node is still catching up
-        with the cluster, the iterator first waits up to `SYNC_WAIT_TIMEOUT` seconds, and raises
-        `Unsure` if that isn't enough.
+        The first `SNAPSHOT_ENTRIES` entries are from one moment, unless the caller stalls. After
+        those, keys that are added during the iteration may be missed.
+
+        If the node is still catching up with the cluster, the iterator first waits up to
+        `SYNC_WAIT_TIMEOUT` seconds, and raises `Unsure` if that isn't enough.
         """
         if self._node.catching_up:
             return self._entries_later(prefix, after, live=live)
-        return self._steps(self._node.entries(prefix, after, live=live))
+        return self._steps(self._snapshot_first(prefix, after, live=live))
 
     async def _entries_later(
         self, prefix: str, after: str, *, live: bool
     ) -> AsyncIterator[list[Entry]]:
         await self._wait_until_sure()
-        async for step in self._steps(self._node.entries(prefix, after, live=live)):
+        async for step in self._steps(self._snapshot_first(prefix, after, live=live)):
             yield step
+
+    def _snapshot_first(self, prefix: str, after: str, *, live: bool) -> Iterator[Entry]:
+        entries = self._node.entries(prefix, after, live=live)
+        # Ask for one more entry, which exhausts the iterator if the listing fits into the snapshot.
+        taken = deque(islice(entries, SNAPSHOT_ENTRIES + 1))
+        expiry = self.loop.call_later(SNAPSHOT_TIME, taken.clear)
+
+        def listing(last: str, undelivered: int) -> Iterator[Entry]:
+            try:
+                while taken:
+                    last, undelivered = taken[0].key, undelivered - 1
+                    yield taken.popleft()
+            finally:
+                expiry.cancel()
+            yield from self._node.entries(prefix, last, live=live) if undelivered else entries
+
+        return listing(after, len(taken))
 
     async def _steps(self, entries: Iterator[Entry]) -> AsyncIterator[list[Entry]]:
         for step in in_steps(entries, STEP, STEP_BYTES):

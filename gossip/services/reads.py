@@ -255,8 +255,7 @@ def slices(
     Use this function to process many keys a list at a time, or to see deleted keys. To iterate over
     single entries, use `entries`.
 
-    The result isn't a snapshot. A write that happens during the iteration may or may not be
-    included.
+    As with `entries`, only the beginning of a long result is from one moment.
 
     In async code, use `aslices` instead.
 
@@ -310,8 +309,8 @@ def aentries(
 def entries(*, prefix: str = "", after: str = "", limit: int | None = None) -> Iterator[Entry]:
     """Iterate over the existing keys and their values, sorted by key.
 
-    The entries are read in chunks, so even a short result isn't a snapshot. A write that happens
-    during the iteration may or may not be included.
+    The first 1,000 entries are from one moment, if you read them within two seconds. Beyond that, a
+    write that happens during the iteration may or may not be included.
 
     If the local node is stopped, the entries are read from its database.
 

@@ -252,8 +252,9 @@ def _intact_after(
 
 def _batch(prefix: str, after: str, most: int, size: int, alias: str) -> tuple[Entry, ...]:
     with _reading(alias, read_error):
+        # SQLite seeks to only one of the two bounds, so make both as high as possible.
         clauses = "WHERE key >= %s AND key > %s ORDER BY key"
-        rows = select_rows(alias, clauses, (prefix, after), most, size=size)
+        rows = select_rows(alias, clauses, (max(prefix, after), after), most, size=size)
     # The rows are sorted by key and begin at `prefix`, so stop at the first key without it.
     wanted = takewhile(lambda placed: str(placed[1][0]).startswith(prefix), rows)
     return tuple(_entry(row, alias) for _, row in wanted)

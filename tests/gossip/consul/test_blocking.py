@@ -311,6 +311,22 @@ async def test_stale_node_returns_503_but_node_in_minority_partition_keeps_servi
         assert (response.status_code == 503) == (word != "minority"), where
 
 
+async def test_listing_without_worker_is_refused_before_all_keys_are_read(
+    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    read = []
+
+    async def entries(*_, **__):
+        for number in range(100):
+            fake.stale = "worker"
+            read.append(number)
+            yield [Entry(f"k{number:02}", 5, b"1")]
+
+    monkeypatch.setattr(fake, "entries", entries)
+    assert (await client.get("/v1/kv/?recurse")).status_code == 503
+    assert 0 < len(read) < 5
+
+
 @pytest.mark.parametrize("where", ["/v1/kv/k", "/v1/kv/k?recurse"])
 async def test_delete_fails_with_503_while_new_node_waits_for_bootstrap_peers(
     client: httpx.AsyncClient, fake: FakeNode, where: str

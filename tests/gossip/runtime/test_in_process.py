@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from gossip.core.events import KeyWrite
 from gossip.runtime.in_process import STEPS_AT_ONCE
 from gossip.runtime.interfaces import STEP
@@ -49,3 +51,40 @@ async def test_throttled_listing_excludes_writes_committed_while_it_waits() -> N
         assert not firsts[-1].done()
         steps = await asyncio.gather(*firsts)
         assert {entry.raw for step in steps for entry in step} == {b"1"}
+
+
+def writes(keys: range, number: int) -> list[KeyWrite]:
+    """Return a batch that is too large for one chunk of a listing."""
+    return [KeyWrite(f"{key:04}", b'[%d,"%b"]' % (number, b"x" * 500)) for key in keys]
+
+
+@pytest.mark.parametrize("count", [200, 1_000])
+async def test_short_listing_never_shows_half_of_batch(count: int, monkeypatch) -> None:
+    monkeypatch.setattr("gossip.runtime.in_process.SNAPSHOT_TIME", DEADLINE)
+    async with in_process() as made:
+        await made.interface.batch(writes(range(count), 1))
+        listing = made.interface.entries()
+        first = await anext(listing)
+        await made.interface.batch(writes(range(1, count + 1), 2))
+        entries = first + [entry async for step in listing for entry in step]
+        assert len(first) < count
+        assert [entry.value[0] for entry in entries] == [1] * count
+
+
+async def test_long_listing_has_each_key_once() -> None:
+    async with in_process() as made:
+        for keys in range(1_000), range(1_000, 1_200):
+            await made.interface.batch(writes(keys, 1))
+        listed = [entry.key async for step in made.interface.entries() for entry in step]
+        assert listed == [f"{key:04}" for key in range(1_200)]
+
+
+async def test_stalled_listing_lets_go_of_overwritten_values(monkeypatch) -> None:
+    monkeypatch.setattr("gossip.runtime.in_process.SNAPSHOT_TIME", 0)
+    async with in_process() as made:
+        await made.interface.batch(writes(range(200), 1))
+        listing = made.interface.entries()
+        first = await anext(listing)
+        await made.interface.batch(writes(range(200), 2))
+        rest = [entry.value[0] async for step in listing for entry in step]
+        assert rest == [2] * (200 - len(first))

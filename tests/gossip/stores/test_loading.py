@@ -124,3 +124,19 @@ def test_database_without_tables_raises_error_with_path(empty: str, file: Path) 
     for read in (load_peers, lambda alias: begin_epoch("me", 1, alias=alias)):
         with pytest.raises(ConfigurationError, match=f"{file} cannot be used: no such table"):
             read(alias=empty)
+
+
+def test_late_chunk_of_listing_costs_sqlite_no_more_than_first(alias: str) -> None:
+    upsert_entries(alias, (Entry(f"{number:05}", 1, b"0") for number in range(5_000)))
+    costs = []
+
+    def count_instructions(execute, sql, params, many, context):
+        context["connection"].connection.set_progress_handler(lambda: ticks.append(1), 10)
+        return execute(sql, params, many, context)
+
+    for after in "", "04900":
+        ticks: list[int] = []
+        with connections[alias].execute_wrapper(count_instructions):
+            next(load_entries(10, after=after, alias=alias))
+        costs.append(len(ticks))
+    assert 0 < costs[1] < 2 * costs[0]

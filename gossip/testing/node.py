@@ -38,6 +38,9 @@ class MemoryNode:
     def set_member(self, node_id: str, status: str = "active", **record: Any) -> None:
         """Add a fake member to the cluster, or change one.
 
+        Fake members count towards a write's `copies` as real nodes do. An active member confirms
+        the write immediately, and a suspected or lost member makes `copies="all"` fail.
+
         Args:
             node_id: The member's node ID.
             status: One of `"active"`, `"suspected"`, `"inactive"` (shut down cleanly) and `"lost"`.

@@ -8,8 +8,16 @@ from typing import NamedTuple
 import msgspec
 
 from gossip.core.config import Config
-from gossip.core.effects import Effect
-from gossip.core.events import Event, Instant, Restored, Started, TagRequested
+from gossip.core.effects import Effect, Reply
+from gossip.core.events import (
+    Event,
+    Instant,
+    RequestId,
+    Restored,
+    Started,
+    TagRequested,
+    WriteRequested,
+)
 from gossip.core.members.member import Status
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
@@ -59,6 +67,8 @@ class ResettableNode(Node):
         `SavedState` may refer to it.
         """
         self._tags: Mapping[str, tuple[TagRequested, Instant]] = {}
+        self._confirmations: dict[RequestId, Reply] = {}
+        """How the fake members respond to each unfinished write that asked for copies."""
 
     @property
     def state(self) -> SavedState:
@@ -78,7 +88,44 @@ class ResettableNode(Node):
     def handle(self, event: Event, now: Instant) -> list[Effect]:
         if isinstance(event, TagRequested):
             self._tags = {**self._tags, event.name: (event, now)}
-        return super().handle(event, now)
+        elif isinstance(event, WriteRequested) and event.copies != 1:
+            reply = self._ask_fakes(event)
+            if reply.refused is not None:
+                return [reply]
+            self._confirmations[event.request] = reply
+            event = msgspec.structs.replace(event, copies=1)
+        return [self._with_confirmations(effect) for effect in super().handle(event, now)]
+
+    def _ask_fakes(self, write: WriteRequested) -> Reply:
+        """Return the outcome that a write would have if the fake members were real nodes."""
+        copies = 1 + sum(view.status == Status.ACTIVE for view in self.fakes.values())
+        if isinstance(write.copies, int):
+            if write.copies <= copies:
+                return Reply(write.request, copies=write.copies)
+            detail = (
+                f"{write.copies} copies were asked for, but only {copies} can be confirmed. Add"
+                " active members to the in-memory test node with set_member()."
+            )
+            return Reply(write.request, refused="copies", detail=detail)
+        down = [
+            view.record.called
+            for view in self.fakes.values()
+            if view.status in {Status.SUSPECTED, Status.LOST}
+        ]
+        if not down:
+            return Reply(write.request, copies=copies)
+        if len(down) >= copies:
+            detail = "at least half of the members are suspected or lost"
+            return Reply(write.request, refused="copies", detail=detail)
+        detail = f"the write is stored, but was not confirmed by {', '.join(down)}"
+        return Reply(write.request, detail=detail, copies=copies, confirmed=False)
+
+    def _with_confirmations(self, effect: Effect) -> Effect:
+        if isinstance(effect, Reply):
+            reply = self._confirmations.pop(effect.request, None)
+            if reply is not None and effect.refused is None:
+                return msgspec.structs.replace(reply, entries=effect.entries)
+        return effect
 
     def members(self) -> list[MemberView]:
         everybody = (*super().members(), *self.fakes.values())

@@ -146,3 +146,37 @@ async def test_memory_node_raises_if_real_node_is_running(real_node: MemoryEngin
     with pytest.raises(RuntimeError, match="runs a node already"), memory_node():
         pass
     assert registry.running() is real_node
+
+
+def test_active_fake_members_confirm_copies() -> None:
+    with memory_node() as node:
+        node.set_member("till-1")
+        node.set_member("till-2", "suspected")
+        assert services.set("k", 1, copies=2).data == 1
+        with pytest.raises(services.WriteRefused, match="only 2 can") as raised:
+            services.set("k", 2, copies=3)
+        assert (raised.value.reason, services.get_value("k")) == ("copies", 1)
+        with pytest.raises(services.WriteRefused, match="has a value"):
+            services.set("k", 3, copies=2, if_version=0)
+        services.delete("k", copies=2)
+        assert services.get("k") is None
+
+
+@pytest.mark.parametrize("status", ["suspected", "lost"])
+def test_copies_all_is_unconfirmed_while_fake_member_is_down(status: str) -> None:
+    with memory_node() as node:
+        node.set_member("till-1")
+        node.set_member("till-2", status)
+        with pytest.raises(services.WriteUnconfirmed, match="not confirmed by till-2") as raised:
+            services.set("k", 1, copies="all")
+        assert (raised.value.copies, services.get_value("k")) == (2, 1)
+        node.set_member("till-2", "inactive")
+        assert services.set("k", 2, copies="all").data == 2
+
+
+def test_copies_all_is_refused_while_half_of_cluster_is_down() -> None:
+    with memory_node() as node:
+        node.set_member("till-1", "lost")
+        with pytest.raises(services.WriteRefused, match="half"):
+            services.set("k", 1, copies="all")
+        assert services.get("k") is None

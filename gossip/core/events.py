@@ -26,7 +26,7 @@ a number. Negative numbers are reserved for the commits that peers request."""
 Copies: TypeAlias = int | Literal["all"]
 """How many nodes must store a write before it is acknowledged, including the local node.
 
-`"all"` means every active member except legacy nodes.
+`"all"` means every member that hasn't left, except legacy nodes.
 """
 
 KEEP_EXPIRY: Final = 0

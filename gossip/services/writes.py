@@ -91,8 +91,8 @@ def set(  # noqa: A001  (the word that users know)
         if_version: Write only if the key currently has this version. `0` means that the key must
             not exist.
         copies: Wait until this many nodes, including the local one, have stored the write. Pass
-            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
-            `GOSSIP_COPIES` setting.
+            `"all"` to wait for every node that hasn't left the cluster, except TypeScript nodes.
+            Defaults to the `GOSSIP_COPIES` setting.
 
     Returns:
         The new `Entry`, including its `version`.
@@ -197,8 +197,8 @@ def delete(
         only_if: Delete only if this condition is met. You can't combine it with `if_version`.
         if_version: Delete only if the key currently has this version.
         copies: Wait until this many nodes, including the local one, have stored the delete. Pass
-            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
-            `GOSSIP_COPIES` setting.
+            `"all"` to wait for every node that hasn't left the cluster, except TypeScript nodes.
+            Defaults to the `GOSSIP_COPIES` setting.
 
     Returns:
         An `Entry` that records the delete (a tombstone). Its `deleted` attribute is `True`. It

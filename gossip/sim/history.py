@@ -57,8 +57,8 @@ class WriteCompleted(Observation):
     members: tuple[str, ...] = ()
     """For `copies="all"`, the members that must store the write.
 
-    These are the members that the node listed as active both when it received the request and when
-    it replied.
+    These are the members that the node listed as active, suspected or lost, both when it received
+    the request and when it replied.
     """
     not_found: bool = False
     """Whether the node accepted this delete but found no value (404 or `UnknownKey`).

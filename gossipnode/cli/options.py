@@ -35,8 +35,8 @@ Token: TypeAlias = Annotated[
 ]
 Json: TypeAlias = Annotated[bool, typer.Option("--json", help="Print one JSON object per line.")]
 COPIES: Final = (
-    "Wait until this many nodes have stored the write. `all` waits only for the active nodes,"
-    " and skips any that have failed or were stopped."
+    "Wait until this many nodes have stored the write. With `all`, the command fails if a node is"
+    " suspected or lost, although the other nodes store the write."
 )
 CopiesText: TypeAlias = Annotated[str | None, typer.Option(metavar="NUMBER|all", help=COPIES)]
 Value: TypeAlias = Annotated[

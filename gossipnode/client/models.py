@@ -8,8 +8,8 @@ from typing import Any, Final, Literal, Self, TypeAlias
 from gossipnode.client.errors import BadRequest
 
 Copies: TypeAlias = int | Literal["all"]
-"""How many nodes must store a write, including the node that handles it. `"all"` means every active
-node.
+"""How many nodes must store a write, including the node that handles it. `"all"` means every node
+that hasn't left the cluster, including suspected and lost ones.
 """
 
 _NO_VALUE: Final = object()

@@ -131,19 +131,23 @@ def delete_selected(
             # one still has the user's search, filters and page number.
             list_url=request.get_full_path(),
         )
-    deleted = 0
+    deleted, unconfirmed = 0, None
     try:
         for row in selected:
             # Somebody else may have deleted the entry in the meantime.
             with suppress(services.UnknownKey):
-                model_admin.delete_model(request, row)
+                try:
+                    model_admin.delete_model(request, row)
+                except services.WriteUnconfirmed as error:
+                    unconfirmed = error
                 deleted += 1
     except GossipError as error:
-        deleted += isinstance(error, services.WriteUnconfirmed)
         messages.error(request, explain(error, f"The deletion stopped at “{row}”: "))
     else:
         if not deleted:
             messages.info(request, "The selected entries are already deleted.")
+    if unconfirmed is not None:
+        messages.warning(request, explain(unconfirmed))
     if deleted:
         messages.success(
             request, f"{deleted} entr{'y was' if deleted == 1 else 'ies were'} deleted."

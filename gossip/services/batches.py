@@ -1,13 +1,14 @@
 """Writes many keys at a time, for batches, imports and deletes by prefix."""
 
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import KW_ONLY, dataclass
 from itertools import islice
 from typing import TypeVar
 
 import msgspec
 
-from gossip.core.errors import EntryFault, WriteUnanswered
+from gossip.core.errors import EntryFault, WriteUnanswered, WriteUnconfirmed
 from gossip.core.events import Copies, KeyWrite, batch_size
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
@@ -63,6 +64,27 @@ class _Keyed(msgspec.Struct):
     key: str
 
 
+class _Deletion:
+    """Counts the deleted keys of several batches, and postpones `WriteUnconfirmed` to the end."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        self._unconfirmed: WriteUnconfirmed | None = None
+
+    @contextmanager
+    def step(self) -> Iterator[None]:
+        try:
+            yield
+        except WriteUnconfirmed as error:
+            if self._unconfirmed is None or error.copies < self._unconfirmed.copies:
+                self._unconfirmed = error
+
+    def finish(self) -> int:
+        if self._unconfirmed is not None:
+            raise self._unconfirmed
+        return self.count
+
+
 async def abatch(writes: Iterable[Write], *, copies: Copies | None = None) -> list[Entry | None]:
     """Write or delete several keys in one transaction on the local node.
 
@@ -99,8 +121,8 @@ def batch(writes: Iterable[Write], *, copies: Copies | None = None) -> list[Entr
         writes: Up to 1,000 `Write` objects, each for a different key. Their keys and values can
             total up to 1 MiB.
         copies: Wait until this many nodes, including the local one, have stored the batch. Pass
-            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
-            `GOSSIP_COPIES` setting.
+            `"all"` to wait for every node that hasn't left the cluster, except TypeScript nodes.
+            Defaults to the `GOSSIP_COPIES` setting.
 
     Returns:
         A list with one result for each write, in the same order. The result is the new `Entry`, or
@@ -183,8 +205,8 @@ def merge(entries: Iterable[Entry | bytes | msgspec.Raw], *, copies: Copies | No
             the first and last lines of the file, which aren't entries. You can pass up to 1,000
             entries and 1 MiB of keys and values in one call.
         copies: Wait until this many nodes, including the local one, have stored the entries. Pass
-            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
-            `GOSSIP_COPIES` setting.
+            `"all"` to wait for every node that hasn't left the cluster, except TypeScript nodes.
+            Defaults to the `GOSSIP_COPIES` setting.
 
     Returns:
         The number of entries that were newer than the node's own, and so were stored.
@@ -240,28 +262,36 @@ async def adelete_prefix(
         >>> await services.aget_value("carts/1") is None
         True
     """
-    count, copies = 0, checked_copies(copies)
+    deletion, copies = _Deletion(), checked_copies(copies)
     keys: list[str] = []
 
-    async def delete() -> int:
-        return len(keys) if dry_run else _count_deleted(await abatch(_deletes(keys), copies=copies))
+    async def delete() -> None:
+        with deletion.step():
+            deletion.count += (
+                len(keys)
+                if dry_run
+                else _count_deleted(await abatch(_deletes(keys), copies=copies))
+            )
 
     # Collect keys into full batches instead of deleting each chunk of the listing. When values are
     # large, a chunk may contain only one key.
     async for entry in reads.aentries(prefix=_checked_prefix(prefix)):
         keys.append(entry.key)
         if len(keys) == STEP:
-            count += await delete()
+            await delete()
             keys.clear()
-    return count + await delete() if keys else count
+    if keys:
+        await delete()
+    return deletion.finish()
 
 
 def delete_prefix(prefix: str, dry_run: bool = False, *, copies: Copies | None = None) -> int:
     """Delete every key that starts with a prefix.
 
-    This isn't atomic. The keys are deleted in batches of 500, and the first error stops the
-    operation, so some keys may already be deleted when an exception is raised. A key can survive if
-    it is written during the call, or if it hasn't reached the local node yet.
+    This isn't atomic. The keys are deleted in batches of 500, and any error except
+    `WriteUnconfirmed` stops the operation, so some keys may already be deleted when an exception is
+    raised. A key can survive if it is written during the call, or if it hasn't reached the local
+    node yet.
 
     In async code, use `adelete_prefix` instead.
 
@@ -269,8 +299,8 @@ def delete_prefix(prefix: str, dry_run: bool = False, *, copies: Copies | None =
         prefix: The start of the keys to delete. It can't be empty.
         dry_run: Only count the keys, without deleting them.
         copies: Wait until this many nodes, including the local one, have stored the deletes. Pass
-            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
-            `GOSSIP_COPIES` setting.
+            `"all"` to wait for every node that hasn't left the cluster, except TypeScript nodes.
+            Defaults to the `GOSSIP_COPIES` setting.
 
     Returns:
         The number of keys that were deleted, or that would be deleted in a dry run.
@@ -278,8 +308,8 @@ def delete_prefix(prefix: str, dry_run: bool = False, *, copies: Copies | None =
     Raises:
         EntryFault: If `prefix` is empty, too long or not a string, or `copies` is invalid.
         WriteRefused: If the node rejected a batch, for example because too few nodes are connected.
-        WriteUnconfirmed: If too few nodes confirmed a batch within five seconds. That batch was
-            deleted, but later ones weren't.
+        WriteUnconfirmed: If too few nodes confirmed a batch within five seconds. All the keys were
+            deleted, and the deletes will still replicate.
         WriteUnanswered: If the node didn't respond in time.
         Unavailable: If the node can't list the keys, for example because it is still downloading
             the data.
@@ -299,11 +329,13 @@ def delete_prefix(prefix: str, dry_run: bool = False, *, copies: Copies | None =
     dispatch.refuse_own_loop(dispatch.running_node(), "adelete_prefix")
     copies = checked_copies(copies)
     keys = (entry.key for entry in reads.entries(prefix=_checked_prefix(prefix)))
-    steps = iter(lambda: list(islice(keys, STEP)), [])
-    return sum(
-        len(step) if dry_run else _count_deleted(batch(_deletes(step), copies=copies))
-        for step in steps
-    )
+    deletion = _Deletion()
+    while step := list(islice(keys, STEP)):
+        with deletion.step():
+            deletion.count += (
+                len(step) if dry_run else _count_deleted(batch(_deletes(step), copies=copies))
+            )
+    return deletion.finish()
 
 
 def batched(writes: Iterable[KeyWrite]) -> Iterator[list[KeyWrite]]:

@@ -155,15 +155,12 @@ def _delete_prefix(client: "Client", prefix: str, copies: "Copies | None") -> No
         with waiting("deleting") as show_progress:
             while deletion.call is not None:
                 # Send each request ourselves, because `client.delete_prefix` reports no progress.
-                deletion.take(client._call(deletion.call))  # noqa: SLF001
+                with deletion.step():
+                    deletion.take(client._call(deletion.call))  # noqa: SLF001
                 if deletion.count:
                     show_progress(f"deleted {_keys(deletion.count)}")
     except Unconfirmed:
-        unconfirmed = len(deletion.in_flight)
-        print_stderr(
-            f"Stopped after deleting {_keys(deletion.count + unconfirmed)}. The node deleted"
-            f" {unconfirmed:,} of them without confirmation from enough other nodes. {_RUN_AGAIN}"
-        )
+        print_stderr(f"deleted {_keys(deletion.count)}, but too few nodes confirmed it")
         raise
     except (ClientError, KeyboardInterrupt):
         if deletion.count:

@@ -223,8 +223,8 @@ class AsyncClient:
             2
         """
         deletion = batches.PrefixDeletion(prefix, copies, dry_run=dry_run)
-        with deletion.tracking_effect():
-            while deletion.call is not None:
+        while deletion.call is not None:
+            with deletion.step():
                 deletion.take(await self._call(deletion.call))
         return deletion.count
 

@@ -24,6 +24,7 @@ from gossipnode.client.errors import (
     BadRequest,
     ClientError,
     Unavailable,
+    Unconfirmed,
     UnexpectedAnswer,
     as_sentence,
     with_hint,
@@ -157,15 +158,16 @@ def checked_prefix(prefix: str) -> str:
 class PrefixDeletion:
     """Plans the requests that delete all keys with a prefix.
 
-    Send `call` and pass its result to `take`, until `call` is `None`.
+    Until `call` is `None`, send it and pass its result to `take`, both inside a `step()` block.
     """
 
     def __init__(self, prefix: str, copies: Copies | None, *, dry_run: bool = False) -> None:
         self.count = 0
         """The number of keys deleted so far. In a dry run, the number that would be deleted."""
-        self.in_flight: list[Write] = []
+        self._in_flight: list[Write] = []
         """The deletes that `call` contains. The list is empty if `call` only lists keys."""
         self._has_written = False
+        self._unconfirmed: Unconfirmed | None = None
         self._copies = copies
         self._dry_run = dry_run
         self._prefix: object = prefix
@@ -175,40 +177,51 @@ class PrefixDeletion:
         """The next request; None at the end."""
 
     @contextmanager
-    def tracking_effect(self) -> Iterator[None]:
-        """Make the `effect` of an error describe the whole deletion, instead of its last request.
+    def step(self) -> Iterator[None]:
+        """Make the errors of one request describe the whole deletion.
 
-        The effect is unknown if only some of the keys have been deleted.
+        An unconfirmed batch was still deleted, so `Unconfirmed` is raised only after the last
+        request. Any other error has an unknown `effect` if some of the keys have been deleted.
         """
         try:
             yield
         except ClientError as error:
-            is_last = self._next_page is None and len(self._listed) == len(self.in_flight)
-            if error.effect == "applied" and is_last:
+            if not (isinstance(error, Unconfirmed) and self._in_flight):
+                if self._has_written:
+                    error.effect = "unknown"
                 raise
-            if error.effect == "applied" or self._has_written:
-                error.effect = "unknown"
-            raise
+            if self._unconfirmed is None or error.copies < self._unconfirmed.copies:
+                self._unconfirmed = error
+            self._note_deleted(len(self._in_flight))
+            self._plan_next_call()
+        if self.call is None and self._unconfirmed is not None:
+            raise self._unconfirmed
 
     def take(self, result: KeyPage | list[Change]) -> None:
         """Process the result of `call`, and set `call` to the next request."""
         if isinstance(result, KeyPage) and isinstance(self._prefix, PurePath):
             _check_inside(self._prefix, result)
         if not isinstance(result, KeyPage):
-            self._has_written = True
-            self.count += sum(bool(change.version) for change in result)
-            del self._listed[: len(result)]
+            self._note_deleted(sum(bool(change.version) for change in result))
         elif self._dry_run:
             self._next_page = result.next
             self.count += len(result.entries())
         else:
             self._next_page = result.next
             self._listed += [Write(entry.key, delete=True) for entry in result.entries()]
+        self._plan_next_call()
+
+    def _note_deleted(self, count: int) -> None:
+        self._has_written = True
+        self.count += count
+        del self._listed[: len(self._in_flight)]
+
+    def _plan_next_call(self) -> None:
         if self._listed and (self._next_page is None or len(self._listed) >= MAX_KEYS):
-            self.in_flight = next(in_batches(self._listed))
-            self.call = batch(self.in_flight, self._copies)
+            self._in_flight = next(in_batches(self._listed))
+            self.call = batch(self._in_flight, self._copies)
         else:
-            self.in_flight, self.call = [], self._next_page
+            self._in_flight, self.call = [], self._next_page
 
 
 class Export:

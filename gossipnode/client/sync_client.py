@@ -183,7 +183,7 @@ class Client:
                 must not exist.
             only_if: The condition as an object, either `Absent()` or `AtVersion(version)`.
             copies: Wait until this many nodes, including the one that handles the request, have
-                stored the write. Pass `"all"` to wait for every active node. Defaults to the node's
+                stored the write. Pass `"all"` to wait for the whole cluster. Defaults to the node's
                 `GOSSIP_COPIES` setting.
 
         Returns:
@@ -246,7 +246,7 @@ class Client:
             only_if: The condition as an object, such as `AtVersion(version)`. You can't combine it
                 with `if_version`.
             copies: Wait until this many nodes, including the one that handles the request, have
-                stored the delete. Pass `"all"` to wait for every active node. Defaults to the
+                stored the delete. Pass `"all"` to wait for the whole cluster. Defaults to the
                 node's `GOSSIP_COPIES` setting.
 
         Returns:
@@ -327,7 +327,7 @@ class Client:
                 MiB. Use `in_batches` to split a longer list. If any write has a condition, the
                 batch is sent to the first URL.
             copies: Wait until this many nodes, including the one that handles the request, have
-                stored the batch. Pass `"all"` to wait for every active node. Defaults to the node's
+                stored the batch. Pass `"all"` to wait for the whole cluster. Defaults to the node's
                 `GOSSIP_COPIES` setting.
 
         Returns:
@@ -372,7 +372,7 @@ class Client:
             prefix: Delete the keys that start with this string. It can't be empty.
             dry_run: Only count the keys, without deleting them.
             copies: Wait until this many nodes, including the one that handles the request, have
-                stored each batch. Pass `"all"` to wait for every active node. Defaults to the
+                stored each batch. Pass `"all"` to wait for the whole cluster. Defaults to the
                 node's `GOSSIP_COPIES` setting.
 
         Returns:
@@ -384,8 +384,8 @@ class Client:
             Unavailable: If the node is still downloading the data, or can't accept writes at the
                 moment.
             Unreachable: If the client can't connect to any node.
-            Unconfirmed: If too few nodes confirmed a batch within five seconds. That batch was
-                deleted, but the remaining keys weren't.
+            Unconfirmed: If too few nodes confirmed a batch within five seconds. All the keys
+                were deleted, and the deletes will still replicate.
             AnswerLost: If no response arrived for a batch. That batch may have been deleted.
 
         Examples:
@@ -397,8 +397,8 @@ class Client:
             2
         """
         deletion = batches.PrefixDeletion(prefix, copies, dry_run=dry_run)
-        with deletion.tracking_effect():
-            while deletion.call is not None:
+        while deletion.call is not None:
+            with deletion.step():
                 deletion.take(self._call(deletion.call))
         return deletion.count
 
@@ -414,7 +414,7 @@ class Client:
                 up to 1,000 lines with a total size of up to 1 MiB. Use `in_batches` to split a
                 longer list.
             copies: Wait until this many nodes, including the one that handles the request, have
-                stored the entries. Pass `"all"` to wait for every active node. Defaults to the
+                stored the entries. Pass `"all"` to wait for the whole cluster. Defaults to the
                 node's `GOSSIP_COPIES` setting.
 
         Returns:

@@ -30,3 +30,16 @@ def test_unconfirmed_delete_is_reported_and_logged(client, fake):
     [message] = messages(response)
     assert "Nothing was changed" not in message
     assert LogEntry.objects.get().action_flag == DELETION
+
+
+def test_bulk_delete_continues_after_unconfirmed_delete(client, fake):
+    entries = [Entry(key, 1, b"1") for key in "abc"]
+    upsert_entries("default", entries)
+    for entry in entries:
+        fake.hold(entry)
+    fake.refusal = WriteUnconfirmed(1, "the write has too few copies")
+    form = {"action": "delete_selected", "_selected_action": list("abc"), "confirmed": "yes"}
+    warning, success = messages(client.post(ENTRIES, form, follow=True))
+    assert "too few copies" in warning
+    assert "3 entries were deleted" in success
+    assert LogEntry.objects.count() == 3

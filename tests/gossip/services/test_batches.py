@@ -117,3 +117,14 @@ def test_delete_prefix_supports_dry_run_and_rejects_empty_prefix(call: Any) -> N
     assert call("delete_prefix", "p/", dry_run=True) == 1_000
     assert call("delete_prefix", "p/") == 1_000
     assert state() == {"p": 1, "p0": 1}
+
+
+def test_delete_prefix_finishes_all_batches_before_raising_unconfirmed(call: Any) -> None:
+    for group in "ab":
+        services.batch(Write(f"p/{group}{number}", 1) for number in range(600))
+    with memory_node() as node:
+        node.set_member("up")
+        node.set_member("down", "lost")
+        with pytest.raises(services.WriteUnconfirmed, match="not confirmed by down"):
+            call("delete_prefix", "p/", copies="all")
+        assert state() == {}

@@ -6,9 +6,12 @@ from pathlib import Path
 
 import pytest
 
+import gossipnode.client
+from tests.support.clients.cli_process import Script
 from tests.support.clients.node_client import Answer, Client
 from tests.support.nodes.cluster import Cluster
 from tests.support.nodes.multi_process_node import Mixed
+from tests.support.nodes.shared_node import url
 from tests.support.waiting import eventually
 
 PROGRAM = """
@@ -76,6 +79,36 @@ def test_write_with_three_copies_survives_cluster_crash_and_loss_of_one_disk(
             assert node.client.read("alone").status == 404
             assert put(node.client, f"own/{node.port}", 1, 1).json["copies"] == 1
             node.kill()
+
+
+def test_delete_prefix_with_member_down_finishes_all_batches_and_is_unconfirmed(
+    tmp_path: Path,
+) -> None:
+    with Cluster(tmp_path, 3) as (writer, peer, crashed):
+        for prefix in "client/a", "client/b", "command/a", "command/b":
+            writes = [{"key": f"{prefix}{number}", "value": 1} for number in range(600)]
+            assert batch(writer.client, writes=writes, copies="all").json["copies"] == 3
+        node_id = crashed.client.node_id()
+        crashed.kill()
+        eventually(lambda: writer.client.statuses()[node_id] != "active")
+
+        with (
+            gossipnode.client.Client(url(writer)) as client,
+            pytest.raises(gossipnode.client.Unconfirmed, match="not confirmed by") as raised,
+        ):
+            client.delete_prefix("client/", copies="all")
+        assert not peer.client.data("client/")
+        assert (raised.value.copies, raised.value.effect) == (2, "applied")
+
+        command = Script(url(writer), tmp_path)
+        done = command("delete", "--prefix", "command/", "--copies", "all")
+        assert not peer.client.data("command/")
+        assert done.code == 8
+        assert "deleted 1,200 keys" in done.errors
+        assert "gossipnode forget" in done.errors
+
+        assert command("forget", node_id).code == 0
+        assert put(writer.client, "k", 1, "all").json["copies"] == 2
 
 
 def test_write_waiting_for_replication_returns_504_with_copy_count_when_node_stops(

@@ -1,6 +1,7 @@
 """Exposes Django management commands as `gossipnode` subcommands, with their options and help.
 
-These commands run on this machine. Only `import` and `export` can use a node's URL instead.
+These commands run on this machine, except for `import` and `export`. Those two connect to a node's
+URL, unless `GOSSIP_DATA_DIR` selects a database.
 """
 
 import os
@@ -9,7 +10,6 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, NamedTuple
 import typer
 from typer.core import TyperCommand
 
-from gossipnode.cli.connection import refuse_empty_url
 from gossipnode.cli.exit_codes import ExitCode, Failure
 from gossipnode.cli.options import COPIES
 
@@ -87,40 +87,58 @@ def run_django_command(
     for option in ("url", "token"):
         if getattr(given, option, None) is None:
             setattr(given, option, before[option])
-    _refuse_unused(name, given)
-    if given.url:
+    if name in BY_URL and (given.url is not None or _uses_url()):
         from gossipnode.cli.transfer import transfer
 
         transfer(name, given)
         return
+    _refuse_unused(name, given)
     from gossip.management.running import run
 
     run(["gossipnode", *DJANGO_COMMANDS[name].words, *ctx.args])
 
 
-def _refuse_unused(name: str, given: "Namespace") -> None:
-    """Raise `Failure` if `--url`, `--token` or `--copies` would have no effect."""
-    if getattr(given, "copies", None) is not None and given.url is None:
-        raise Failure(_needs_url("--copies", name), ExitCode.USAGE)
-    if given.url is None and given.token is None:
-        return
-    if name not in BY_URL:
-        option = "--token" if given.url is None else "--url"
-        raise Failure(
-            f"`{name}` works only on this machine, so it doesn't accept {option}. Remove that"
-            " option, and run the command on the node's machine.",
-            ExitCode.USAGE,
+def _uses_url() -> bool:
+    """Return whether the environment selects a running node, rather than a local database.
+
+    Raises `Failure` if it could mean either.
+    """
+    url, directory = os.environ.get("GOSSIP_URL"), os.environ.get("GOSSIP_DATA_DIR")
+    # These variables configure a node, but they don't change the URL that a client uses.
+    local = next(filter(os.environ.get, ("PORT", "DATABASE_URL")), None)
+    if directory == "":
+        line = "GOSSIP_DATA_DIR is empty. Set it to a node's data directory, or pass --url."
+    elif url and directory:
+        line = (
+            "GOSSIP_URL and GOSSIP_DATA_DIR are both set, and may select different nodes. Pass"
+            " --url to use a running node, or unset GOSSIP_URL to use the directory."
         )
-    if given.url is None:
-        raise Failure(_needs_url("--token", name), ExitCode.USAGE)
-    refuse_empty_url(given.url)
+    elif local and not (url or directory):
+        line = (
+            f"{local} is set, but it doesn't select a node for this command. Pass --url to use a"
+            " running node, or set GOSSIP_DATA_DIR to use a node's database."
+        )
+    else:
+        return not directory
+    raise Failure(line, ExitCode.USAGE)
 
 
-def _needs_url(option: str, name: str) -> str:
-    return (
-        f"{option} needs --url, because `{name}` otherwise opens the database on this machine."
-        f" Add --url, or remove {option}."
-    )
+def _refuse_unused(name: str, given: "Namespace") -> None:
+    """Raise `Failure` for `--url`, `--token` or `--copies`, which a local command can't use."""
+    for option in ("url", "token", "copies"):
+        if getattr(given, option, None) is None:
+            continue
+        if name in BY_URL:
+            line = (
+                f"--{option} needs --url, because GOSSIP_DATA_DIR selects a database on this"
+                f" machine. Add --url, or remove --{option}."
+            )
+        else:
+            line = (
+                f"`{name}` works only on this machine, so it doesn't accept --{option}. Remove that"
+                " option, and run the command on the node's machine."
+            )
+        raise Failure(line, ExitCode.USAGE)
 
 
 def _verb(name: str) -> tuple[str, ...]:
@@ -153,15 +171,15 @@ def _transfer_parser(name: str) -> "ArgumentParser":
     add_options(parser)
     parser.add_argument(
         "--url",
-        help="Connect to the running node at this URL. Without this option, the command uses"
-        " the database on this machine, even if GOSSIP_URL is set.",
+        help="The URL of the node. The default is GOSSIP_URL, or else http://localhost:3001. To use"
+        " a node's database on this machine instead, set GOSSIP_DATA_DIR.",
     )
-    parser.add_argument("--token", help="The access token. Overrides GOSSIP_TOKEN. Requires --url.")
+    parser.add_argument("--token", help="The access token. Overrides GOSSIP_TOKEN.")
     if name == "import":
         parser.add_argument(
             "--copies",
             metavar="NUMBER|all",
-            help=f"{COPIES} Requires --url. The import stops at the first batch of keys that has"
-            " too few copies. Copies of skipped keys aren't checked.",
+            help=f"{COPIES} If too few nodes confirm a batch of keys, the import writes the"
+            " remaining batches before it fails. Copies of skipped keys aren't checked.",
         )
     return parser

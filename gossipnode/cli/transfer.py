@@ -1,10 +1,11 @@
-"""Implements `gossipnode import` and `export` with `--url`, using a running node's HTTP API."""
+"""Implements `gossipnode import` and `export` through a running node's HTTP API."""
 
 import json
+import os
 import time
 from argparse import Namespace
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from itertools import chain, groupby, takewhile
 from typing import Final, cast
 
@@ -20,6 +21,7 @@ from gossip.management.transfer.files import (
     atomic_write,
     not_replaced,
     plan_import,
+    require_match,
     would_replace,
     writer,
 )
@@ -42,6 +44,7 @@ from gossipnode.client import (
     Write,
     in_batches,
 )
+from gossipnode.client.address import DEFAULT, URL
 from gossipnode.client.batches import Checked, Export, check
 from gossipnode.client.endpoints import json_text
 from gossipnode.client.errors import as_sentence, with_hint
@@ -52,7 +55,6 @@ Listing their common prefix could return a million other keys.
 """
 _MAX_TTL: Final = 3_155_760_000
 """The longest TTL that a node accepts, in seconds (100 years)."""
-_UNCHECKED: Final = "this import may delete keys or skip edited values without a warning"
 
 
 def transfer(name: str, given: Namespace) -> None:
@@ -60,6 +62,8 @@ def transfer(name: str, given: Namespace) -> None:
     warn_of_star(given.prefix, print_stderr)
     try:
         with exit_at_sigterm(), node(given.url, given.token) as client:
+            if given.url is None:
+                print_stderr(f"the node is {os.environ.get(URL, DEFAULT)}")
             if name == "export":
                 print_stderr(_export(client, given.file, given.prefix))
             else:
@@ -101,6 +105,8 @@ def _export(client: Client, file: str, prefix: str) -> str:
             write(line)
             count += _is_entry(line)
             progress.at(count)
+        if not why:
+            require_match(prefix, count)
     if why:
         error = Unavailable(f"exported {count:,} entries, but some may be missing: {why}")
         raise with_hint(error, why.hint)
@@ -145,25 +151,31 @@ def _import(client: Client, plan: ImportPlan, copies: Copies | None) -> str:
     except BaseException as error:
         print_stderr(sender.describe_failure(error))
         raise
+    if sender.unconfirmed:
+        print_stderr("The import is complete, but too few other nodes confirmed it.")
+        if not plan.merges:
+            # A merge has no summary, because an unconfirmed response doesn't count newer entries.
+            print_stderr(plan.finish(changed))
+        raise sender.unconfirmed
     return plan.finish(changed)
 
 
 def _review_merge(client: Client, plan: ImportPlan) -> None:
-    """Report what a merge will delete, or raise `GossipError` if the export was edited.
-
-    A node may accept a merge although we can't read its data, so that causes only a warning.
-    """
+    """Report what a merge will delete, or raise `GossipError` if it must not go ahead."""
     try:
         for entry, held in _with_existing(client, plan):
             plan.compare(entry, held)
     except ClientError as error:
         # If the merge would fail too, for example because of a wrong token, report only that error.
         client.check_writable(merge=True)
-        print_stderr(
-            f"warning: Can't compare the file with the node's data, so {_UNCHECKED}."
-            f" {as_sentence(error)}"
-        )
+        _not_compared(plan, as_sentence(error))
     plan.review()
+
+
+def _not_compared(plan: ImportPlan, why: str) -> None:
+    """Refuse a merge that could delete keys unnoticed. Otherwise, warn that edits go unnoticed."""
+    plan.refuse_unchecked_deletes(why)
+    print_stderr(f"warning: Can't check the file for edited values, which may be skipped. {why}")
 
 
 def _check_merge(client: Client, plan: ImportPlan) -> None:
@@ -271,9 +283,7 @@ def _with_existing(client: Client, plan: ImportPlan) -> Iterator[tuple[Entry, En
                 yield entry, held
         stale = stale or export.stale
     if stale:
-        print_stderr(
-            f"warning: The node's data may be out of date (Gossip-Stale: {stale}), so {_UNCHECKED}."
-        )
+        _not_compared(plan, f"The node's data may be out of date (Gossip-Stale: {stale}).")
 
 
 def _compare_values(client: Client, plan: ImportPlan) -> None:
@@ -330,6 +340,8 @@ class _Sender:
         """The last key, in sort order, that the node has acknowledged."""
         self._in_flight = 0
         """The number of entries in the request that is waiting for its response."""
+        self.unconfirmed: Unconfirmed | None = None
+        """The latest error for a batch that was written, but has too few copies."""
 
     def send_all(self) -> int:
         """Send the plan's entries, and return how many of them the node has written."""
@@ -345,9 +357,9 @@ class _Sender:
             )
         batch = f"The next {count}" if self._done else f"The first {count} entries"
         wrote_nothing = isinstance(error, ClientError) and error.effect == "none"
-        if isinstance(error, Unconfirmed):
-            sentences.append(f"{batch} were written, but too few other nodes confirmed them.")
-        elif self._in_flight and not wrote_nothing:
+        if self.unconfirmed:
+            sentences.append("Too few other nodes confirmed some of them.")
+        if self._in_flight and not wrote_nothing:
             sentences.append(f"{batch} may have been written.")
         if not sentences:
             return "Nothing was imported."
@@ -357,7 +369,8 @@ class _Sender:
         newer = 0
         for lines in in_batches(map(encode_entry, self._plan.spool)):
             self._in_flight = len(lines)
-            newer += self._client.merge(lines, copies=self._copies)
+            with self._deferring_unconfirmed():
+                newer += self._client.merge(lines, copies=self._copies)
             self._acknowledge(json.loads(lines[-1])["key"])
         return newer
 
@@ -379,7 +392,8 @@ class _Sender:
         while batch:
             self._in_flight = len(batch)
             try:
-                self._client.batch(batch, copies=self._copies)
+                with self._deferring_unconfirmed():
+                    self._client.batch(batch, copies=self._copies)
             except (ConditionFailed, Unavailable) as error:
                 rest = [write for write in batch if write.key != error.key]
                 if len(rest) == len(batch):
@@ -408,6 +422,14 @@ class _Sender:
                 yield Write(entry.key, entry.data, ttl=ttl, if_version=if_version)
             else:
                 self._plan.drop_ended(entry.key)
+
+    @contextmanager
+    def _deferring_unconfirmed(self) -> Iterator[None]:
+        """Save an `Unconfirmed` error for later, so that a missing node can't halt the import."""
+        try:
+            yield
+        except Unconfirmed as error:
+            self.unconfirmed = error
 
     def _acknowledge(self, last: str) -> None:
         self._done, self._in_flight, self._last = self._done + self._in_flight, 0, last

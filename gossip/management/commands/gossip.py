@@ -20,6 +20,7 @@ from gossip.management.transfer.options import (
     add_import_options,
 )
 from gossip.stores.files import write_advice
+from gossip.stores.location import database_name
 from gossip.utils.escaping import for_stream
 from gossip.utils.prefixes import warn_of_star
 
@@ -97,10 +98,10 @@ class Command(BaseCommand):
                 case "backup":
                     self._print_stderr(f"{left_out()}\n{back_up(file)}")
                 case "export":
-                    self._warn_if_url_is_set()
+                    self._print_database()
                     self._print_stderr(export_state(file, options["prefix"]))
                 case "import":
-                    self._warn_if_url_is_set()
+                    self._print_database()
                     self._print_stderr(import_state(file, Options.parsed(options)))
                 case "key":
                     self._print_key()
@@ -119,14 +120,10 @@ class Command(BaseCommand):
             line = f"{file}: {error.strerror}. {advice}"
             raise CommandError(for_stream(line, self.stderr)) from error
 
-    def _warn_if_url_is_set(self) -> None:
-        if os.environ.get("GOSSIP_URL"):
-            self.stderr.write(
-                "gossipnode: GOSSIP_URL is set, but this command ignores it and uses the local node"
-                f" in {settings.GOSSIP.data_dir}. To use the node at that URL, run the `gossipnode`"
-                " command with --url.",
-                self.style.WARNING,
-            )
+    def _print_database(self) -> None:
+        # A standalone node's `manage.py` already names the `default` database for every command.
+        if (alias := settings.GOSSIP.database_alias) != "default":
+            self._print_stderr(f"gossipnode: the database is {database_name(alias)}")
 
     def _print_key(self) -> None:
         key = new_key()

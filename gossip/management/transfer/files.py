@@ -218,6 +218,15 @@ def atomic_write(file: str) -> Iterator[BinaryIO]:
         sync_path(path.parent)
 
 
+def require_match(prefix: str, count: int) -> None:
+    """Raise `GossipError` if an export's prefix matched nothing, because it's probably mistyped."""
+    if prefix and not count:
+        raise GossipError(
+            f"Nothing was exported, because no key begins with {prefix!r}. Check the value of"
+            " --prefix."
+        )
+
+
 def would_replace(file: str) -> bool:
     """Return whether `atomic_write` would replace a file."""
     return file != STDIO and Path(file).is_file()

@@ -16,20 +16,21 @@ Export the keys and values of a node to a file, as one line of JSON per key.
 The export includes versions, expiry times and tombstones (records of deleted
 keys).
 
-By default, the command reads the node's database on this machine, even while
-the node is running. To export over HTTP, use `gossipnode export --url URL`.
+`gossipnode export` connects to a running node, unless GOSSIP_DATA_DIR is set.
+In that case, it reads the node's database on this machine, as `manage.py
+gossip export` always does. The node can keep running.
 """
 _EXPORT_NOTES: Final = """\
 Incomplete data: The export fails if the node hasn't caught up with its
 cluster (Gossip-Stale is `provisional` or `behind`), or if it has corrupt
-keys. The exit code is then 5 with --url, and 1 without it. An existing file
-is left unchanged, but a new file receives the keys that the node has. Export
+keys. The exit code is then 5 over HTTP, and 1 otherwise. An existing file is
+left unchanged, but a new file receives the keys that the node has. Export
 from another node instead.
 
 Network partitions: A node that can reach only a minority of its cluster
 exports normally, because it may have the last copy of the data.
 
-Corrupt rows: Without --url, the export stops at a corrupt row that the node
+Corrupt rows: An export from the database stops at a corrupt row that the node
 hasn't detected yet. Make a backup instead, or restart the node and export to
 a new file.
 """
@@ -42,10 +43,10 @@ can bring back a deleted key if the cluster no longer remembers the delete.
 Every other source is imported as new writes, and only for keys that don't
 exist on the node. That includes keys that you have deleted.
 
-By default, the command writes to the node's database on this machine, and the
-node must be stopped. It can't see the rest of the cluster, so its new writes
-later replace the values on other nodes. To import into a running node, use
-`gossipnode import --url URL`.
+`gossipnode import` connects to a running node, unless GOSSIP_DATA_DIR is set.
+In that case, it writes to the node's database on this machine, as `manage.py
+gossip import` always does. The node must then be stopped. If it belongs to a
+cluster, new writes need --overwrite, and merging deletes needs --delete.
 """
 _IMPORT_NOTES: Final = """\
 Input: A file must be JSON, encoded as UTF-8 or UTF-16. The temporary
@@ -53,9 +54,9 @@ directory (TMPDIR) needs free space of twice the file's size. Don't import a
 response of /gossip/data/KEY, because each field of an object value would
 become a separate key.
 
-Merges: An export includes deletes, so a merge can delete keys. The command
-lists them on standard error. To import an edited export, use --overwrite,
-which also replaces newer values and restores deleted keys.
+Merges: If a merge would delete keys, the command lists them on standard
+error, and fails unless you pass --delete. To import an edited export, use
+--overwrite, which also replaces newer values and restores deleted keys.
 
 Consul: Values are imported as strings, except that a key that holds other
 JSON, such as false, keeps doing so if the text allows it. Folders and flags
@@ -70,7 +71,7 @@ Corrupt keys: A restore skips corrupt keys, lists them, and exits with 1. If a
 key is corrupt on the node and no other node has a copy, use --overwrite to
 replace it.
 
-Storage quota: The quota is enforced only with --url, and --dry-run doesn't
+Storage quota: The quota is enforced only over HTTP, and --dry-run doesn't
 check it.
 
 Counts: The reported number of keys can include keys that stay deleted because
@@ -86,6 +87,7 @@ class Options:
     format: Format | None = None
     restore: bool = False
     overwrite: bool = False
+    delete: bool = False
     dry_run: bool = False
 
     @classmethod
@@ -105,7 +107,10 @@ def add_export_options(parser: ArgumentParser) -> None:
         " only when the new one is complete.",
     )
     parser.add_argument(
-        "--prefix", type=text, default="", help="Export only keys with this prefix."
+        "--prefix",
+        type=text,
+        default="",
+        help="Export only keys with this prefix. Fail if there are none.",
     )
 
 
@@ -129,6 +134,12 @@ def add_import_options(parser: ArgumentParser) -> None:
         "--overwrite",
         action="store_true",
         help="Also replace the values of existing keys. Implies --restore.",
+    )
+    parser.add_argument(
+        "--delete",
+        action="store_true",
+        help="Allow the merge of an export to delete keys that the file records as deleted or"
+        " expired.",
     )
     parser.add_argument(
         "--dry-run",

@@ -19,6 +19,10 @@ PROGRESS_INTERVAL: Final = 1.0
 """The minimum number of seconds between progress messages."""
 _ENDED: Final = "deleted or expired keys"
 _OWNED: Final = "keys that only their own node may write"
+_DELETE_HINT: Final = (
+    "To import only the file's values, use --restore or --overwrite. To import its deletes too, use"
+    " --delete."
+)
 
 T = TypeVar("T")
 
@@ -66,6 +70,8 @@ class ImportPlan:
         self._replaced = 0
         self._deleted: list[str] = []
         """The keys whose values a merge deletes. The operator needs every name to restore them."""
+        self._has_deletes = False
+        """Whether a merge includes any deleted or expired entries."""
         self._edited = NamedKeys()
         self._tied = NamedKeys()
 
@@ -77,6 +83,7 @@ class ImportPlan:
         """
         if self.merges or entry.lasts(self._began):
             self.spool.add(entry, line, by_version=self.merges)
+            self._has_deletes |= not entry.lasts(self._began)
         else:
             self.left_out[_ENDED] += 1
 
@@ -101,7 +108,9 @@ class ImportPlan:
             self._deleted.append(entry.key)
 
     def review(self) -> None:
-        """Print the ties and deletes that `compare` found, or raise `GossipError` for edits.
+        """Print the ties and deletes that `compare` found.
+
+        Raises `GossipError` for edits, and for deletes without `--delete`.
 
         Call this before the first write. If an import stops partway, the next attempt can't tell
         which keys the first one deleted.
@@ -119,13 +128,28 @@ class ImportPlan:
                 f" version for {self._tied}. A delete wins over a value. If both are values,"
                 " their hashes determine which is kept. Check these keys after the import.\n"
             )
-        if self._deleted:
-            verb = "would" if self.options.dry_run else "will"
-            sys.stderr.write(
-                f"gossipnode: warning: This import {verb} delete {counted(len(self._deleted))} that"
-                " the file records as deleted or expired:\n"
+        if not self._deleted:
+            return
+        count = counted(len(self._deleted))
+        verb = "will" if self.options.delete and not self.options.dry_run else "would"
+        sys.stderr.write(
+            f"gossipnode: This import {verb} delete {count} that the file records as deleted or"
+            " expired:\n"
+        )
+        sys.stderr.writelines(f"  {key!r}\n" for key in self._deleted)
+        if not self.options.delete:
+            raise GossipError(f"Merging this export would delete {count}. {_DELETE_HINT}")
+
+    def refuse_unchecked_deletes(self, why: str) -> None:
+        """Raise `GossipError` if the source has deletes, unless `--delete` is set.
+
+        Call this if `compare` may not have seen all of the cluster's keys. The sentence `why` gives
+        the reason.
+        """
+        if self._has_deletes and not self.options.delete:
+            raise GossipError(
+                f"Can't check whether merging this export would delete keys. {why} {_DELETE_HINT}"
             )
-            sys.stderr.writelines(f"  {key!r}\n" for key in self._deleted)
 
     def note_value(self, key: str) -> None:
         """Handle a key that already exists on the node: skip it, unless `--overwrite` is set."""

@@ -42,7 +42,7 @@ def test_run_backup_export_and_import_work_without_checkout(tmp_path: Path) -> N
         assert node.stop() == 0
         # `GOSSIP_URL` is meant for clients, so the node must not warn that it is unknown.
         assert "GOSSIP_URL" not in node.tail()
-    there = Script(url(node), tmp_path, GOSSIP_DATA_DIR=str(tmp_path / "other"))
+    there = Script("", tmp_path, GOSSIP_DATA_DIR=str(tmp_path / "other"))
     imported = there("import", "-", given=exported.output)
     assert imported.code == 0
     assert "imported 1 entries" in imported.errors

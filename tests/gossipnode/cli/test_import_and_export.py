@@ -35,6 +35,8 @@ def run(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp
     for name in ("GOSSIP_URL", "GOSSIP_TOKEN"):
         # `main` sets these variables. Setting them here makes monkeypatch restore them afterwards.
         monkeypatch.setenv(name, "")
+    for name in ("GOSSIP_DATA_DIR", "PORT", "DATABASE_URL"):
+        monkeypatch.delenv(name, raising=False)
 
     def run(*arguments: str) -> Ended:
         code = main(arguments)
@@ -90,10 +92,10 @@ def test_import_by_url_merges_export_keeping_versions_deletes_and_expiries(
         {"key": "merge/new", "value": None, "version": 5, "timestamp": 5, "expiresAt": LATER},
     ]
     file = saved(*export_of(*entries))
-    tried = run("import", file, "--dry-run", "--url", url(node))
+    tried = run("import", file, "--delete", "--dry-run", "--url", url(node))
     assert (tried.code, tried.output) == (0, "merge/gone\nmerge/new\n")
     assert node.client.data("merge/") == {"merge/gone": 1, "merge/kept": "later"}
-    done = run("--url", url(node), "import", file)
+    done = run("--url", url(node), "import", file, "--delete")
     assert "imported 3 entries: 2 were newer" in done.errors
     assert node.client.data("merge/") == {"merge/kept": "later", "merge/new": None}
     assert run("export", "out", "--prefix", "merge/", "--url", url(node)).code == 0
@@ -229,13 +231,17 @@ def exported(*entries):
     return 200, "".join(lines).encode()
 
 
-def test_merge_continues_with_warning_if_node_is_catching_up(run):
-    file = saved(*export_of({"key": "a", "deleted": True, "version": 5}))
+@pytest.mark.parametrize("stale", ["behind", ""], ids=["stale", "unreadable"])
+@pytest.mark.parametrize("ended", [{"deleted": True}, {"value": 1, "expiresAt": 10}])
+def test_merge_of_deletes_that_cannot_be_checked_requires_delete_option(run, stale, ended):
+    file = saved(*export_of({"key": "a", "version": 5} | ended))
     merged = 200, {"success": True, "newer": 1}
-    with failing_node(exported(), merged, stale="behind") as (address, _):
-        done = run("import", file, "--url", address)
-    assert done.code == 0
-    assert "(Gossip-Stale: behind), so this import may" in done.errors
+    check = [exported()] if stale else [(403, {"success": False, "message": "no"}), merged]
+    for options, code, sent in (([], ExitCode.FAILED, 0), (["--delete"], 0, 1)):
+        with failing_node(*check, merged, stale=stale) as (address, bodies):
+            done = run("import", file, *options, "--url", address)
+        assert (done.code, sum(len(body["entries"]) for body in bodies)) == (code, sent)
+        assert ("would delete keys" in done.errors) == (not options)
 
 
 def test_repeated_merge_sends_entries_again_to_confirm_copies(run):
@@ -247,7 +253,7 @@ def test_repeated_merge_sends_entries_again_to_confirm_copies(run):
 
 
 @pytest.mark.parametrize(("status", "attempts"), [(403, 1), (404, 1), (503, 3)])
-def test_merge_continues_with_warning_if_node_cannot_be_read(run, status, attempts):
+def test_merge_without_deletes_continues_with_warning_if_node_cannot_be_read(run, status, attempts):
     refusals = [(status, {"success": False, "message": "no"})] * attempts
     merged = [(200, {"success": True, "newer": count}) for count in (0, 1)]
     file = saved(*export_of({"key": "a", "value": 1, "version": 5}))
@@ -255,7 +261,7 @@ def test_merge_continues_with_warning_if_node_cannot_be_read(run, status, attemp
         done = run("import", file, "--url", address)
     assert done.code == 0
     assert "1 were newer" in done.errors
-    assert "Can't compare the file" in done.errors
+    assert "Can't check the file for edited values" in done.errors
 
 
 @pytest.mark.parametrize(
@@ -264,11 +270,6 @@ def test_merge_continues_with_warning_if_node_cannot_be_read(run, status, attemp
         (None, ExitCode.UNKNOWN, " The next 1,000 may have been written."),
         ((200, b"<html>"), ExitCode.FAILED, " The next 1,000 may have been written."),
         ((507, {"success": False, "message": "full"}), ExitCode.REFUSED, ""),
-        (
-            (504, {"success": False, "message": "made", "copies": 1}),
-            ExitCode.UNCONFIRMED,
-            " The next 1,000 were written, but too few other nodes confirmed them.",
-        ),
     ],
 )
 def test_import_reports_progress_if_node_fails_halfway(
@@ -282,6 +283,21 @@ def test_import_reports_progress_if_node_fails_halfway(
         done = run("import", saved(*export_of(*entries)), "--url", address)
     assert (done.code, len(bodies)) == (code, 2)
     assert f"Imported 1,000 of 2,500 entries, up to the key '0999'.{doubt} Run the" in done.errors
+
+
+@pytest.mark.parametrize("options", [[], ["--overwrite"]], ids=["merge", "writes"])
+def test_unconfirmed_import_sends_all_batches_before_failing(run, options):
+    entries = [{"key": f"{number:04}", "value": 1, "version": 1} for number in range(2_500)]
+    late = 504, {"success": False, "message": "made", "copies": 1}
+    results = [{"key": entry["key"], "version": 5} for entry in entries[2_000:]]
+    confirmed = 200, {"success": True, "newer": 500, "results": results, "copies": 2}
+    check = [] if options else [exported()]
+    with failing_node(*check, late, late, confirmed) as (address, bodies):
+        file = saved(*export_of(*entries))
+        done = run("import", file, *options, "--copies", "all", "--url", address)
+    sent = [each["key"] for body in bodies for each in body["writes" if options else "entries"]]
+    assert (done.code, sent) == (ExitCode.UNCONFIRMED, [entry["key"] for entry in entries])
+    assert "The import is complete, but too few" in done.errors
 
 
 @pytest.mark.parametrize(
@@ -311,15 +327,60 @@ def test_interrupted_export_keeps_existing_file(run: Run) -> None:
     assert (done.code, Path("out").read_text()) == (ExitCode.UNREACHABLE, "before")
 
 
-def test_import_without_url_option_writes_to_local_database(
-    tmp_path: Path,
-) -> None:
-    """The command doesn't send the data to `GOSSIP_URL`, and warns if that variable is set."""
+@pytest.mark.parametrize("by_url", [True, False])
+def test_export_with_unmatched_prefix_fails_and_keeps_existing_file(node, script, by_url):
+    if not by_url:
+        script = Script("", script.directory, GOSSIP_DATA_DIR=str(node.data_dir))
+    file = script.directory / "out"
+    file.write_text("before")
+    for name in ("out", "new"):
+        done = script("export", name, "--prefix", "typo/")
+        assert done.code == ExitCode.FAILED
+        assert "no key begins with 'typo/'" in done.errors
+    assert (list(script.directory.iterdir()), file.read_text()) == ([file], "before")
+
+
+def test_import_and_export_use_gossip_url_and_name_node(node, tmp_path):
+    script = Script(url(node), tmp_path, PORT="3002")
+    imported = script("import", "-", "--copies", "1", given='{"usual/a": 1}')
+    assert node.client.data("usual/") == {"usual/a": 1}
+    exported = script("export", "-", "--prefix", "usual/")
+    assert '"usual/a"' in exported.output
+    assert all(f"the node is {url(node)}\n" in done.errors for done in (imported, exported))
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_import_uses_default_url_without_variables(run, node, monkeypatch):
+    monkeypatch.delenv("GOSSIP_URL")
+    monkeypatch.setattr("gossipnode.client.address.DEFAULT", url(node))
+    assert run("import", saved({"default/a": 1})).code == 0
+    assert node.client.data("default/") == {"default/a": 1}
+
+
+@pytest.mark.parametrize("command", BY_URL)
+@pytest.mark.parametrize(
+    "variables",
+    [
+        {"PORT": "3002"},
+        {"DATABASE_URL": "sqlite:///other"},
+        {"GOSSIP_DATA_DIR": ""},
+        {"GOSSIP_DATA_DIR": "local", "GOSSIP_URL": "http://localhost:1"},
+    ],
+    ids=" ".join,
+)
+def test_ambiguous_node_is_usage_error(run, monkeypatch, command, variables):
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    done = run(command, saved({"a": 1}))
+    assert done.code == ExitCode.USAGE
+    assert all(name in done.errors for name in [*variables, "--url"])
+
+
+def test_import_with_data_dir_writes_to_local_database(tmp_path: Path) -> None:
     directory = tmp_path / "local"
-    local = Script(f"http://localhost:{free_port()}", tmp_path, GOSSIP_DATA_DIR=str(directory))
+    local = Script("", tmp_path, GOSSIP_DATA_DIR=str(directory))
     tried = local("import", "-", "--dry-run", given='{"a": 1}')
     assert tried.output == "a\n"
-    assert "GOSSIP_URL is set" in tried.errors
     assert local("import", "-", given='{"a": }').code == 1
     assert not directory.exists()
     ahead = int(time.time() * 1_000) + 10**9
@@ -332,7 +393,9 @@ def test_import_without_url_option_writes_to_local_database(
     assert "wrote 1 key from" in local("import", "-", "--overwrite", given='{"b": 3}').errors
     _, *entries, _ = map(json.loads, local("export", "-").output.splitlines())
     assert [entry["value"] for entry in entries] == ["held", 3]
-    assert "exported 1 entries" in local("export", "-", "--prefix", "b").errors
+    errors = local("export", "-", "--prefix", "b").errors
+    assert f"the database is {directory}" in errors
+    assert "exported 1 entries" in errors
 
 
 @pytest.mark.parametrize(
@@ -357,7 +420,7 @@ def test_import_without_url_option_writes_to_local_database(
 def test_unusable_url_or_token_option_is_usage_error(
     run: Run, arguments: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv("GOSSIP_URL", f"http://127.0.0.1:{free_port()}")
+    monkeypatch.setenv("GOSSIP_DATA_DIR", "local")
     done = run(*arguments)
     assert (done.code, done.output) == (ExitCode.USAGE, "")
     assert "--url" in done.errors or "--token" in done.errors
@@ -407,7 +470,8 @@ def test_delete_prefix_reports_deletes_that_reached_too_few_replicas(run: Run) -
     assert "deleted 1 of them without confirmation from enough other nodes." in done.errors
 
 
-def test_local_import_rejects_copies_option(run: Run) -> None:
+def test_local_import_rejects_copies_option(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("GOSSIP_DATA_DIR", "local")
     done = run("import", saved({"a": 1}), "--copies", "2")
     assert done.code == ExitCode.USAGE
     assert "--copies needs --url" in done.errors

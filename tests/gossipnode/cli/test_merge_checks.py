@@ -1,4 +1,4 @@
-"""Tests that a merge reports deletes and rejects edited values, with and without `--url`."""
+"""Tests that a merge rejects deletes and edited values, with and without `--url`."""
 
 import json
 
@@ -38,18 +38,25 @@ def target(request, node, tmp_path):
     return Target(tmp_path, ["--url", url(node)] if request.param == "url" else [])
 
 
-def test_merge_and_dry_run_count_and_name_all_deleted_keys(target):
+def test_merge_names_all_deleted_keys_and_requires_delete_option(target):
     tombstone = {"deleted": True, "version": 9}
     deletes = {str(number): tombstone for number in range(101)}
     deletes["expired"] = {"value": 2, "version": 9, "expiresAt": 10}
     target.load({key: {"value": 1} for key in [*deletes, "newer"]})
-    entries = deletes | {"absent": tombstone, "newer": tombstone | {"version": 4}}
-    for options, verb in ((["--dry-run"], "would"), ([], "will")):
+    harmless = {"absent": tombstone, "newer": tombstone | {"version": 4}, "new": {"value": 3}}
+    entries = deletes | harmless
+    for options in (["--dry-run"], []):
         done = target.load(entries, *options)
+        assert (done.code, target.named(done, entries)) == (1, set(deletes))
+        assert "--delete" in done.errors
+    assert target.values() == dict.fromkeys([*deletes, "newer"], 1)
+    assert target.load(harmless).code == 0
+    for options, verb in ((["--dry-run"], "would"), ([], "will")):
+        done = target.load(entries, "--delete", *options)
         assert (done.code, target.named(done, entries)) == (0, set(deletes))
         assert f"{verb} delete 102 keys" in done.errors
-        assert "104 entries" in done.errors.splitlines()[-1]
-    assert target.values() == {"newer": 1}
+        assert "105 entries" in done.errors.splitlines()[-1]
+    assert target.values() == {"newer": 1, "new": 3}
 
 
 def test_edited_export_is_rejected_unless_overwrite_is_set(target):
@@ -75,7 +82,7 @@ def test_other_ties_are_merged_with_warning(target):
         "concurrent": {"value": 2, "origin": "other"},
         "deleted": {"deleted": True, "origin": "writer"},
     }
-    done = target.load(entries)
+    done = target.load(entries, "--delete")
     assert (done.code, target.named(done, entries)) == (0, set(entries))
     assert "same version for 3 keys" in done.errors
     assert target.values() == {"legacy": 2, "concurrent": 2}

@@ -30,7 +30,7 @@ def mark(node: NodeProcess) -> str | None:
 
 
 def command(node: NodeProcess, directory: Path) -> Script:
-    return Script(url(node), directory, GOSSIP_DATA_DIR=str(node.data_dir))
+    return Script("", directory, GOSSIP_DATA_DIR=str(node.data_dir))
 
 
 def check_copies(node: NodeProcess, directory: Path, key: str, *, by_url: bool) -> None:

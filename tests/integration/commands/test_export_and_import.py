@@ -1,5 +1,6 @@
 """`manage.py gossip export` and `import` with real nodes."""
 
+import json
 import os
 from pathlib import Path
 
@@ -7,7 +8,9 @@ import pytest
 
 from gossip.management.transfer.files import atomic_write
 from tests.integration.management_commands import gossip
+from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess
+from tests.support.waiting import eventually
 
 
 @pytest.fixture
@@ -33,6 +36,52 @@ def test_export_and_import_copy_data_to_new_node(
     assert other.client.state() == state
     other.stop()
     assert gossip(other, "export", "-") == (0, file.read_bytes(), "exported 2 entries\n")
+
+
+def test_keys_imported_before_joining_lose_to_cluster_values_and_deletes(node, tmp_path):
+    node.bring_up()
+    node.client.set("limit", 500)
+    node.client.set("retired", 1)
+    node.client.delete("retired")
+    new = NodeProcess(free_port(), tmp_path / "new")
+    assert gossip(new, "import", "-", given=b'{"limit": 10, "retired": 1, "new": 1}')[0] == 0
+    with NodeProcess(new.port, new.data_dir, settings={"GOSSIP_BOOTSTRAP_PEERS": node.url}) as new:
+        eventually(lambda: node.client.data() == new.client.data())
+        assert node.client.data() == {"limit": 500, "new": 1}
+
+
+@pytest.mark.parametrize("known_by", ["bootstrap peers", "stored members"])
+def test_import_into_stopped_cluster_node_requires_overwrite_or_delete(node, tmp_path, known_by):
+    settings = {"GOSSIP_BOOTSTRAP_PEERS": node.url}
+    member = NodeProcess(free_port(), tmp_path / "member", settings=settings)
+    if known_by == "stored members":
+        node.bring_up()
+        with member:
+            node.client.set("joined", 1)
+            eventually(lambda: "joined" in member.client.data())
+        member = NodeProcess(member.port, member.data_dir)
+
+    def export_of(**entry):
+        first = {"format": "gossipnode-state", "release": 1}
+        return [first, {"key": "k", "version": 5, **entry}, {"entries": 1}]
+
+    def load(document, *options):
+        return gossip(member, "import", "-", *options, given=json.dumps(document).encode())
+
+    for document, option in ((export_of(deleted=True), "--delete"), ({"k": 1}, "--overwrite")):
+        before = gossip(member, "export", "-")[1]
+        for dry in (["--dry-run"], []):
+            status, _, errors = load(document, *dry)
+            assert (status, option in errors) == (1, True)
+        assert gossip(member, "export", "-")[1] == before
+        assert load(document, option)[0] == 0
+    assert load(export_of(value=1))[0] == 0
+
+
+def test_import_into_stopped_single_node_needs_no_option(node):
+    node.bring_up()
+    node.stop()
+    assert gossip(node, "import", "-", given=b'{"k": 1}')[0] == 0
 
 
 def test_import_fails_while_node_is_running(node: NodeProcess) -> None:

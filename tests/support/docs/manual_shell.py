@@ -168,6 +168,10 @@ class CheckoutShell(ManualShell):
             self.start(f"{data_dir} {command.text}")
         else:
             self.execute(f"export {data_dir}")
+            if re.search(r"gossipnode (import|export) ", command.text):
+                # Only this shell sets both variables, and these two commands refuse that.
+                unused = "GOSSIP_URL" if "GOSSIP_DATA_DIR=" in command.text else "GOSSIP_DATA_DIR"
+                command = command._replace(text=f"(unset {unused}; {command.text})")
             self.run(command._replace(shown=command.shown or "…"), within=DEADLINE)
 
     def start_two_nodes(self) -> None:

@@ -21,12 +21,12 @@ from django.utils.functional import Promise
 
 from gossip import services
 from gossip.cache import GossipCache
-from gossip.cache.encoding import encode
+from gossip.cache.encoding import CONSTANCE_PREFIX, encode
 from gossip.services.validation import checked_iterable
 from gossip.utils.log import get_logger
 from gossip.utils.process_detection import command_is_loading, site_is_preparing
 
-PREFIX: Final = "constance/"
+PREFIX: Final = CONSTANCE_PREFIX
 _ALIAS: Final = "gossip"
 _ENCODED: Final = '{"__type__"'
 """The prefix that identifies a string as the output of constance's `codecs.dumps`."""

@@ -12,6 +12,7 @@ from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any, TypeAlias, TypeVar
 
+from django.conf import settings
 from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache, InvalidCacheKey
 from django.core.exceptions import ImproperlyConfigured
 
@@ -128,37 +129,36 @@ class GossipCache(BaseCache):
     def set_many(
         self, data: Mapping[Any, Any], timeout: Any = DEFAULT_TIMEOUT, version: int | None = None
     ) -> list[Any]:
-        for batch in self._stores(data, timeout, version):
-            _wait("aset_many", batch)
+        _wait_all("aset_many", self._stores(data, timeout, version))
         return []
 
     async def aset_many(
         self, data: Mapping[Any, Any], timeout: Any = DEFAULT_TIMEOUT, version: int | None = None
     ) -> list[Any]:
-        for batch in self._stores(data, timeout, version):
-            await _run(batch)
+        await _run_all(self._stores(data, timeout, version))
         return []
 
     def delete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
-        for batch in self._deletes([self._key(key, version) for key in checked_iterable(keys)]):
-            _wait("adelete_many", batch)
+        names = [self._key(key, version) for key in checked_iterable(keys)]
+        _wait_all("adelete_many", self._deletes(names))
 
     async def adelete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
-        for batch in self._deletes([self._key(key, version) for key in checked_iterable(keys)]):
-            await _run(batch)
+        await _run_all(self._deletes([self._key(key, version) for key in checked_iterable(keys)]))
 
     def clear(self) -> None:
-        """Delete the keys under `KEY_PREFIX`, whatever their cache version.
+        """Delete the keys under `KEY_PREFIX`, whatever their version, except constance's settings.
 
         The deletes replicate to the other nodes. A key can survive if it hasn't reached this node
         yet, or if it is written during the call.
         """
         prefix = self._namespace()
         dispatch.refuse_own_loop(dispatch.running_node(), "aclear")
-        services.delete_prefix(prefix, copies=self._copies)
+        keys = [entry.key for entry in services.entries(prefix=prefix)]
+        _wait_all("aclear", self._deletes(self._without_settings(keys)))
 
     async def aclear(self) -> None:
-        await services.adelete_prefix(self._namespace(), copies=self._copies)
+        keys = [entry.key async for entry in services.aentries(prefix=self._namespace())]
+        await _run_all(self._deletes(self._without_settings(keys)))
 
     async def aclose(self, **kwargs: Any) -> None:
         """Do nothing, like `close()`. The process's node keeps running."""
@@ -205,6 +205,16 @@ class GossipCache(BaseCache):
             writes.move, self._key(key, old), self._key(key, old + delta)
         )
 
+    def _without_settings(self, keys: list[str]) -> Iterator[str]:
+        """Leave out the keys that hold django-constance settings."""
+        # Match the start of a key for settings that only another release of the site defines.
+        start = self.make_key(encoding.CONSTANCE_PREFIX)
+        # Match the end for the settings of other tenants, and for a `KEY_FUNCTION` that hashes.
+        defined = getattr(settings, "CONSTANCE_CONFIG", ())
+        names = [encoding.CONSTANCE_PREFIX + name for name in defined]
+        ends = (*names, *map(self.make_key, names))
+        return (key for key in keys if not (key.startswith(start) or key.endswith(ends)))
+
     def _namespace(self) -> str:
         found = encoding.namespace(self.key_prefix, self.make_key("key"))
         if found is None:
@@ -241,3 +251,27 @@ def _wait(async_name: str, write: Write[T]) -> T:
 
 async def _run(write: Write[T]) -> T:
     return await dispatch.run_in_node_loop(dispatch.running_node(), write())
+
+
+def _wait_all(async_name: str, batches: Iterable[Write[None]]) -> None:
+    """Write the batches in order. An unconfirmed batch was stored, so raise that error last."""
+    unconfirmed = None
+    for batch in batches:
+        try:
+            _wait(async_name, batch)
+        except services.WriteUnconfirmed as error:
+            unconfirmed = error
+    if unconfirmed is not None:
+        raise unconfirmed
+
+
+async def _run_all(batches: Iterable[Write[None]]) -> None:
+    """The async version of `_wait_all`."""
+    unconfirmed = None
+    for batch in batches:
+        try:
+            await _run(batch)
+        except services.WriteUnconfirmed as error:
+            unconfirmed = error
+    if unconfirmed is not None:
+        raise unconfirmed

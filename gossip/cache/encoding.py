@@ -9,6 +9,8 @@ from gossip.services import LIMITS, EntryFault
 from gossip.services.validation import TOO_DEEP, value_text
 
 SEPARATOR: Final = "/"
+CONSTANCE_PREFIX: Final = "constance/"
+"""The start of the cache key of each django-constance setting."""
 _SUPPORTED = "GossipCache stores JSON (None, bool, int, float, str, list, dict with str keys)"
 
 _looks_versioned = re.compile(":[^:]+:").match

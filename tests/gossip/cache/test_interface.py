@@ -16,7 +16,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.utils.safestring import SafeString
 
 from gossip import services
-from gossip.cache import GossipCache
+from gossip.cache import GossipCache, writes
 from tests.support.waiting import eventually
 
 MISSING = object()
@@ -337,6 +337,53 @@ def test_clear_raises_unless_keys_start_with_prefix_and_separator(make: Any, par
     with pytest.raises(ImproperlyConfigured, match="KEY_PREFIX"):
         cache.clear()
     assert cache.get("k") == 1
+
+
+@pytest.mark.parametrize(
+    "params",
+    [
+        {},
+        {"KEY_FUNCTION": default_key_func},
+        {"KEY_FUNCTION": lambda key, prefix, _: f"{prefix}/{key.encode().hex()}.json"},
+    ],
+)
+def test_clear_keeps_constance_settings(make: Any, params: Any, settings: Any) -> None:
+    settings.CONSTANCE_CONFIG = {"SALE": (False, "")}
+    cache = make(KEY_PREFIX="shop", **params)
+    cache.set("constance/SALE", True)
+    saved = state()
+    cache.set_many({"k": 1, "users/constance/avatar": 1})
+    cache.clear()
+    assert state() == saved
+
+
+def test_clear_keeps_constance_settings_of_other_releases_and_tenants(
+    make: Any, settings: Any
+) -> None:
+    settings.CONSTANCE_CONFIG = {"SALE": (False, "")}
+    saved = {"shop/constance/NEWER": 1, "shop/tenant/constance/SALE": 1}
+    make().set_many(saved)
+    make(KEY_PREFIX="shop").clear()
+    assert state() == saved
+
+
+def test_unconfirmed_batch_does_not_stop_later_batches(make: Any, monkeypatch: Any) -> None:
+    write = writes.batch
+
+    async def unconfirmed(part, copies):
+        await write(part, copies)
+        if len(part) == BATCH:
+            raise services.WriteUnconfirmed(1)
+
+    monkeypatch.setattr(writes, "batch", unconfirmed)
+    cache, data = make(KEY_PREFIX="shop"), dict.fromkeys(range(BATCH + 1), 1)
+    for delete in cache.clear, lambda: cache.delete_many(data):
+        with pytest.raises(services.WriteUnconfirmed):
+            cache.set_many(data)
+        assert len(state()) == len(data)
+        with pytest.raises(services.WriteUnconfirmed):
+            delete()
+        assert state() == {}
 
 
 def test_clear_error_warns_that_new_prefix_hides_existing_data(make: Any) -> None:

@@ -1,9 +1,9 @@
 """Tools for testing code that uses `gossip.services`.
 
-Tests don't need a running node. Under `manage.py test` and pytest-django, `gossip.services` uses an
-in-memory node, and each test's writes are undone before the next test. That node applies the same
-rules as a real one, but has no network or database and sends no signals. Its node ID is
-`test-node`, and you can use it from any thread or event loop.
+Tests don't need a running node. Under `manage.py test`, pytest and `python -m unittest`,
+`gossip.services` uses an in-memory node, and each test's writes are undone before the next test.
+That node applies the same rules as a real one, but has no network or database and sends no signals.
+Its node ID is `test-node`, and you can use it from any thread or event loop.
 
 Use `override_entries` to set keys for a test. To fake other members and their messages, use
 `memory_node`, or the pytest fixture `gossip`, which provides the same `MemoryNode`. The fixture is
@@ -11,8 +11,8 @@ available whenever gossipnode is installed. Otherwise, run `pytest -p gossip.tes
 
 The automatic isolation has these limits:
 
-- With other test runners, it starts only when Django's `setup_test_environment()` is called, which
-  plain `unittest` never does. Until then, reads and writes reach the real node.
+- With other test runners, it starts only when Django's `setup_test_environment()` is called.
+  Until then, reads and writes reach the real node.
 - A program that a test runs with `subprocess` reaches the real node. A forked process gets its own
   copy of the in-memory node.
 - The server of a `ChannelsLiveServerTestCase` has its own in-memory node. It doesn't see the test's

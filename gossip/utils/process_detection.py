@@ -23,6 +23,7 @@ NEEDS_THREADS: Final = (
 )
 
 _DJANGO_PROGRAMS: Final = ("manage.py", "django-admin", "django/__main__.py")
+_TEST_PROGRAMS: Final = ("/pytest", "/pytest/__main__.py", "-m unittest", "/unittest/__main__.py")
 _LOADING: Final = frozenset(
     step.__code__
     for step in (ManagementUtility.execute, BaseCommand.create_parser, BaseCommand.check)
@@ -40,12 +41,15 @@ _PREPARING: Final = frozenset({"importlib._bootstrap", _MIGRATE, "django.db.migr
 
 
 def _is_runner() -> bool:
-    """Whether this process is `manage.py test`, or pytest with the pytest-django plugin.
+    """Whether this process is `manage.py test`, pytest or `python -m unittest`.
 
-    Checking for a call of `setup_test_environment` isn't enough, because both runners import the
-    project before that call.
+    Checking for a call of `setup_test_environment` isn't enough. Django's runner and pytest-django
+    import the project before that call, and the others never make it.
     """
-    if "pytest_django" in sys.modules:
+    if sys.argv[0].endswith(_TEST_PROGRAMS):
+        return True
+    # Other programs can run pytest too, such as an IDE or the workers of pytest-xdist.
+    if "pytest_django" in sys.modules or "gossip.testing_plugin" in sys.modules:
         # Require both the plugin and `PYTEST_VERSION`, which pytest sets while it runs. The
         # variable alone isn't enough, because processes that a test starts inherit it.
         return "PYTEST_VERSION" in os.environ
@@ -96,7 +100,7 @@ def is_tested() -> bool:
             raise ImproperlyConfigured(
                 "gossipnode can't detect a custom test runner with this version of Django, so tests"
                 " could change the real node's data. Upgrade gossipnode, or run the tests with"
-                " `manage.py test` or pytest-django."
+                " `manage.py test` or pytest."
             )
     return False
 

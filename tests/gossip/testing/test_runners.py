@@ -230,6 +230,7 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
         "migrated.py": MIGRATED,
         "live_channels.py": CHANNELS,
         "own_runner.py": OWN_RUNNER,
+        "plain.py": PLAIN,
         "wide.py": WIDE_SCOPES,
         "repeated.py": REPEATED,
         "browser.py": BROWSER,
@@ -253,6 +254,35 @@ def assert_passes(project: Project, line: str, passed: str) -> None:
 @pytest.mark.parametrize("line", mostly_full(RUNNERS, quick=3))
 def test_writes_are_isolated_between_tests_under_each_runner(project: Project, line: str) -> None:
     assert_passes(project, line, RUNNERS[line])
+
+
+PLAIN = """
+import unittest, django
+django.setup()
+from gossip import services
+AT_IMPORT = services.get("constance/ROWS")
+
+class Tests(unittest.TestCase):
+    def test_it(self):
+        assert AT_IMPORT is services.get("written") is None
+        services.set("written", 1)
+    test_again = test_it
+"""
+
+
+@pytest.mark.parametrize(
+    ("line", "passed"),
+    [
+        ("-m unittest shop.plain", "Ran 2 tests"),
+        (f"{PYTEST} -p no:django shop/plain.py", "2 passed"),
+        ("-m pytest -p no:schemathesis -p no:django -p no:gossip shop/plain.py", "2 passed"),
+        pytest.param(
+            f"{PYTEST} -p no:django -n 1 shop/plain.py", "2 passed", marks=pytest.mark.full
+        ),
+    ],
+)
+def test_unittest_and_plain_pytest_use_memory_node(project: Project, line, passed) -> None:
+    assert_passes(project, line, passed)
 
 
 @pytest.mark.xfail(

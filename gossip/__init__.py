@@ -26,16 +26,16 @@ if TYPE_CHECKING:
 
 
 def embed(application: "A") -> "A":
-    """Wrap a Django project's ASGI or WSGI application to connect it to a node.
+    """Wrap a Django project's ASGI application to run a node inside your web server.
 
-    With an ASGI application, the node runs inside your web server. Requests go to `application` as
-    before, and other nodes connect to the path of `GOSSIP_PUBLIC_URL`, which is `/ws` by default.
+    Requests go to `application` as before, and other nodes connect to the path of
+    `GOSSIP_PUBLIC_URL`, which is `/ws` by default.
+
     The server waits up to 20 seconds for the node to start. After that, it serves requests even if
     the node isn't ready. If the node fails, `node_failed` is logged and the node is started again.
 
-    A WSGI application can't run a node, so run `manage.py rungossip` next to it. Wrapping the
-    application makes each of its processes receive `gossip.signals`, starting with the first
-    request.
+    A WSGI application can't run a node, so it is returned unchanged. Run `manage.py rungossip` next
+    to it.
 
     Args:
         application: The project's ASGI or WSGI application.
@@ -65,7 +65,7 @@ def embed(application: "A") -> "A":
     from gossip.host import wsgi
 
     if wsgi.is_wsgi(application):
-        return wsgi.embed(application)  # type: ignore[arg-type, return-value]
+        return application
 
     from gossip.host import embedded
 
@@ -73,14 +73,14 @@ def embed(application: "A") -> "A":
 
 
 def start_signals(**_: object) -> None:
-    """Start sending `gossip.signals` in this process, for example in a Celery worker.
+    """Start sending `gossip.signals` in this process.
 
-    Call this function after Django is set up and after the process has forked. The first call waits
-    up to two seconds for the signals to start, unless no node is running. Calling it again is
-    harmless. It does nothing in tests, or in a process that runs the node.
+    WSGI processes and Celery workers do this automatically at their first request or task. Call
+    this function in other long-running processes, such as the workers of another task queue.
 
-    A WSGI application that is wrapped with `embed` starts its signals at the first request. To
-    start them earlier, call this function from gunicorn's `post_worker_init` hook.
+    Call it after Django is set up and after the process has forked. The first call waits up to two
+    seconds for the signals to start, unless no node is running. Calling it again is harmless. It
+    does nothing in tests, in a process that runs the node, or if no receiver is connected.
 
     If the process read a key before its signals started, it receives `entry_changed` for every key,
     because it may have cached old values. This happens, for example, if a module reads a key at
@@ -94,13 +94,13 @@ def start_signals(**_: object) -> None:
         `None`.
 
     Examples:
-        In the module that defines your Celery application::
-
-            from celery.signals import task_prerun
+        In `gunicorn.conf.py`, to receive signals even before the first request::
 
             import gossip
 
-            task_prerun.connect(gossip.start_signals)
+
+            def post_worker_init(worker):
+                gossip.start_signals()
     """
     from gossip.host import wsgi
 

@@ -33,8 +33,8 @@ def run_in_background(job: J) -> J:
     """Register a coroutine function to run in the background while the node is running.
 
     Use this decorator in a module that is imported at startup, for example from `AppConfig.ready`.
-    Under ASGI, the job runs in every process that serves the project. Under WSGI, it runs only in
-    `manage.py rungossip`, and not if you pass `--no-web` or `--offline`.
+    The job runs in every ASGI process that serves the project, and in `manage.py rungossip`. It
+    doesn't run in WSGI processes, with `--offline`, or in a standalone node's `--no-web` process.
 
     The job starts when the process begins to serve requests, and is cancelled before the node
     stops. The node is normally running when the job starts. However, the job also starts if a

@@ -1,12 +1,12 @@
 """Django signals that are sent when a key or member changes, or a message arrives.
 
-The signals are sent in every process that serves a site with `gossip.embed` or a standalone node,
-and in every process that calls `gossip.start_signals`. One change therefore calls your receiver
-once in each of these processes. Use receivers for work such as clearing a local cache, and not for
-work that must happen only once, such as sending an email.
+The signals are sent in a site's WSGI processes, Celery workers and `manage.py rungossip`, and in
+every ASGI process that uses `gossip.embed`. One change therefore calls your receiver once in each
+of these processes. Use receivers for work such as clearing a local cache, and not for work that
+must happen only once, such as sending an email.
 
-No signals are sent in `manage.py rungossip` with `--no-web` or `--offline`, or by the in-memory
-node of a test.
+No signals are sent in `manage.py rungossip --offline`, in a standalone node's `--no-web` process,
+or by the in-memory node of a test.
 
 Connect your receivers before the process starts serving, for example in `AppConfig.ready`. The
 `sender` argument is always `None`.

@@ -3,18 +3,16 @@
 Such a process is normally a client of `manage.py rungossip`, and starts its own node only in
 development. It doesn't run the jobs of `gossip.background`.
 
-A thread sends the signals. Under WSGI, the thread starts on the first request. Import time would be
-too early, because the server may fork afterwards, and threads don't survive a fork.
+A thread sends the signals. `gossip.apps` starts it at the first request or task. Import time would
+be too early, because the server may fork afterwards, and threads don't survive a fork.
 """
 
 import asyncio
 import inspect
 import os
-from collections.abc import Iterable
 from functools import partial
 from threading import Event, Thread
 from typing import Final
-from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 from asgiref.sync import ThreadSensitiveContext, iscoroutinefunction
 
@@ -44,28 +42,27 @@ def is_wsgi(application: object) -> bool:
     return sum(it.default is it.empty for it in positional) == 2
 
 
-def embed(site: WSGIApplication) -> WSGIApplication:
-    """Wrap a WSGI application so that each server process sends the node's Django signals."""
-
-    def application(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
-        start_signals()
-        return site(environ, start_response)
-
-    return application
-
-
 def start_signals() -> None:
     """Start the thread that sends the node's signals, once per process (`gossip.start_signals`)."""
     pid = os.getpid()
     if (sender := _senders.get(pid)) is None:
         # A process that runs its own node already sends the signals.
-        if is_tested() or registry.has_own_node():
+        if registry.has_own_node() or not _has_receivers() or is_tested():
             return
         new = _Sender()
         # `setdefault` is atomic, so only one of several concurrent requests starts the thread.
         if (sender := _senders.setdefault(pid, new)) is new:
             sender.start()
     sender.wait_begun()
+
+
+def _has_receivers() -> bool:
+    return (
+        signals.entry_changed.has_listeners()
+        or signals.member_changed.has_listeners()
+        or signals.message_received.has_listeners()
+        or signals.messages_missed.has_listeners()
+    )
 
 
 class _Sender:

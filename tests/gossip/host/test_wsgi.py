@@ -16,11 +16,10 @@ from django.contrib.staticfiles.handlers import ASGIStaticFilesHandler, StaticFi
 from django.core.handlers.asgi import ASGIHandler
 from django.core.handlers.wsgi import WSGIHandler
 
-import gossip
 from gossip.host import wsgi
-from tests.support.child_process import BackgroundProcess, checkout_environment
+from gossip.signals import entry_changed
+from tests.support.child_process import BackgroundProcess, checkout_environment, run_python
 from tests.support.clients.node_client import Client
-from tests.support.docs.manual import python_files
 from tests.support.marks import mostly_full
 from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess
@@ -32,11 +31,18 @@ WORKERS = [
     "--worker-class sync",
     "--threads 4 --preload",
 ]
+SETTINGS = "tests.gossip.host.wsgi_site.settings"
 Page = dict[str, Any]
+WSGI = """
+from django.core.wsgi import get_wsgi_application
+import gossip
+application = get_wsgi_application()
+wrapped = gossip.embed(application)
+"""
 
 
 class Site:
-    """A site under gunicorn, with the `wsgi.py` from the manual, and the node that it uses."""
+    """A site under gunicorn, and the node that it uses."""
 
     server: BackgroundProcess
 
@@ -46,20 +52,23 @@ class Site:
         self.client = Client(self._port)
         self.node = stack.enter_context(NodeProcess(free_port(), directory / "node"))
         self.node.client.set("price", 100)
-        (directory / "wsgi.py").write_text(*python_files("docs/django/signals.md", "wsgi.py"))
+        (directory / "wsgi.py").write_text(WSGI)
 
     def serve(self, options: str, application: str = "wsgi:application", **variables: str) -> None:
-        env = checkout_environment(
-            DJANGO_SETTINGS_MODULE="tests.gossip.host.wsgi_site.settings",
-            GOSSIP_DATA_DIR=str(self.node.data_dir),
-        )
         typed = f"-m gunicorn -b 127.0.0.1:{self._port} --no-control-socket {options} {application}"
-        command = [sys.executable, *typed.split()]
-        server = BackgroundProcess(command, env=env | variables, cwd=self._directory)
+        self.run(typed.split(), "Booting worker", **variables)
+
+    def run(self, arguments: list[str], ready: str, **variables: str) -> None:
+        env = checkout_environment(
+            DJANGO_SETTINGS_MODULE=SETTINGS,
+            GOSSIP_DATA_DIR=str(self.node.data_dir),
+            **variables,
+        )
+        server = BackgroundProcess([sys.executable, *arguments], env=env, cwd=self._directory)
         self.server = self._stack.enter_context(server)
         # Stop gunicorn cleanly, so that its workers finish their shutdown.
         self._stack.callback(self.server.stop)
-        self.server.wait_for("Booting worker")
+        self.server.wait_for(ready)
 
     def page(self) -> Page:
         page: Page = self.client.get("/").json
@@ -181,15 +190,67 @@ def test_gunicorn_hook_starts_signals_before_first_request(site: Site, tmp_path:
 
 
 @pytest.mark.full
-def test_wsgi_application_without_embed_receives_no_signals(site: Site) -> None:
-    site.serve("", "django.core.wsgi:get_wsgi_application()")
-    page = site.page()
-    assert (page["price"], page["senders"]) == (100, 0)
+def test_wsgi_application_wrapped_in_embed_receives_each_signal_once(site: Site) -> None:
+    site.serve("", "wsgi:wrapped")
+    site.page()
+    site.reprice(80, 1)
+    site.client.get("/send")
+    (page,) = site.each(1, lambda page: "message hello" in page["heard"]).values()
+    assert (page["heard"], page["senders"]) == (["price", "message hello"], 1)
 
 
-def test_wsgi_request_does_not_start_django_signal_thread_while_tests_run() -> None:
-    response = iter([b"home"])
-    assert gossip.embed(lambda environ, start_response: response)({}, print) is response
+@pytest.mark.full
+def test_wsgi_site_without_receivers_does_not_look_for_node(site: Site) -> None:
+    site.node.stop()
+    site.serve("", NO_RECEIVERS="1")
+    assert site.client.get("/missing").status == 404
+    site.server.stop()
+    assert "node_missing" not in site.server.text
+
+
+CELERY_WORKER = """
+import sys, time, types, django
+from django.dispatch import Signal
+
+# Celery's signals have the same interface as Django's.
+celery = sys.modules["celery.signals"] = types.SimpleNamespace(task_prerun=Signal())
+django.setup()
+from gossip import services
+from tests.gossip.host.wsgi_site.shop import heard
+
+for _ in range(2):
+    celery.task_prerun.send(None, task_id="1")
+services.set("price", 80)
+services.set("last", 1)
+while "last" not in heard:
+    time.sleep(0.01)
+print(heard)
+"""
+
+
+@pytest.mark.slow
+def test_celery_worker_receives_each_signal_once_after_first_task(tmp_path: Path) -> None:
+    with NodeProcess(free_port(), tmp_path) as node:
+        env = checkout_environment(
+            DJANGO_SETTINGS_MODULE=SETTINGS, GOSSIP_DATA_DIR=str(node.data_dir)
+        )
+        assert run_python("-c", CELERY_WORKER, env=env).stdout == "['price', 'last']\n"
+
+
+@pytest.mark.slow
+def test_site_worker_without_web_runs_jobs_and_receivers(site: Site) -> None:
+    site.node.stop()
+    site.run(["-m", "django", "rungossip", "--no-web"], "the job heard price", JOB_WRITES="1")
+
+
+def test_wsgi_request_does_not_start_django_signal_thread_while_tests_run(client) -> None:
+    def receiver(**_): ...
+
+    entry_changed.connect(receiver)
+    try:
+        client.get("/missing")
+    finally:
+        entry_changed.disconnect(receiver)
     assert wsgi._senders == {}
 
 

@@ -40,6 +40,11 @@ async def note_message(message=None, **_):
 
 async def job():
     heard.append("job")
+    if os.environ.get("JOB_WRITES"):
+        while "price" not in heard:
+            await services.aset("price", time.time())
+            await asyncio.sleep(0.05)
+        print("the job heard price", flush=True)
 
 
 def write_last():
@@ -54,6 +59,8 @@ class Shop(AppConfig):
     def ready(self):
         # Use a long timeout by default, so that signal startup doesn't time out on a busy machine.
         wsgi.START_TIMEOUT = float(os.environ.get("START_TIMEOUT", "20"))
+        if os.environ.get("NO_RECEIVERS"):
+            return
         entry_changed.connect(forget_price)
         message_received.connect(note_message)
         messages_missed.connect(note_message)

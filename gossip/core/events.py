@@ -227,7 +227,7 @@ class TagRequested(Event, frozen=True):
     name: str
     value: str | None
     lifetime: int | None = None
-    """Milliseconds until the tag expires, or None to keep it until the process exits."""
+    """Milliseconds until the tag expires, or None to keep it until it is removed."""
 
 
 class SyncStatusStored(Event, frozen=True):

@@ -152,7 +152,7 @@ async def _stop_before_the_server(
 
     recycling = asyncio.create_task(listener.end_streams_once_closed())
     restore = process.on_stop(stop)
-    shutdown.add_done_callback(lambda _: runner.recycle())
+    shutdown.add_done_callback(lambda _: runner.stop())
     await asyncio.wait((running,))
     restore()
     await cancel(recycling)

@@ -136,7 +136,7 @@ class DatabaseState:
         yield from restore_hashes(alias=alias)
         peers, damaged = load_peers(alias=alias), load_damaged(alias=alias)
         started = Started(begun.incarnation, peers, begun.sync_status, damaged)
-        yield Loaded(started, load_history(alias=alias))
+        yield Loaded(started, load_history(alias=alias), begun.tags)
 
     def _begin_epoch(self) -> Epoch:
         """Take the database over by beginning a new epoch, retrying until `lock_timeout` expires.
@@ -149,7 +149,12 @@ class DatabaseState:
         while True:
             try:
                 return begin_epoch(
-                    node_id, wall, after_epoch=self.epoch, cluster=cluster, alias=self._alias
+                    node_id,
+                    wall,
+                    after_epoch=self.epoch,
+                    cluster=cluster,
+                    configured_tags=self._config.tags,
+                    alias=self._alias,
                 )
             except ConfigurationError as error:
                 if monotonic() >= deadline or self._given_up.is_set():

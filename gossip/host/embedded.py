@@ -154,7 +154,7 @@ class EmbeddedApplication:
         self._starting = starting = asyncio.Event()
         running = asyncio.create_task(runner.run())
         waits = [asyncio.create_task(each.wait()) for each in (runner.started, ending) if each]
-        detecting = [asyncio.create_task(_detect_stop_once_tagged(runner))]
+        detecting = []
         if ending is None:
             # Servers other than Daphne wait for open requests when they stop, so we have to end
             # streams ourselves. Daphne cancels its requests.
@@ -171,14 +171,7 @@ class EmbeddedApplication:
                 _drain_before_the_server_stops(settings.GOSSIP.drain_time / 1000)
             yield
         finally:
-            # The server may be replacing only this process, so call `recycle`, which may wait for
-            # another process to copy the node's run-time tags. Just stop under Daphne (where
-            # `ending` is given), since it runs a single process. Also just stop if the node is
-            # draining, since that follows a stop signal.
-            if ending is None and not registry.draining():
-                runner.recycle()
-            else:
-                runner.stop()
+            runner.stop()
             await cancel(*detecting, *waits)
             with suppress(GossipError):
                 await running
@@ -199,20 +192,6 @@ async def _end_streams_at_stop(listener: process.Listener) -> None:
         # If `GOSSIP_DRAIN_TIME` is set, `_drain_before_the_server_stops` handles the signal and
         # ends the streams.
         process.chain_stop_handler(STREAMS.end)
-
-
-async def _detect_stop_once_tagged(runner: Runner) -> None:
-    """Tell the runner about stop signals, once the application has set a node tag at run time.
-
-    Before this process exits, the runner may wait up to `REPLACEMENT_TIMEOUT` seconds for another
-    process to copy those tags. A stop signal suggests that the whole server is stopping, so the
-    runner then skips that wait.
-
-    The signal handlers are left alone until the first tag is set. An earlier signal therefore goes
-    unnoticed, and doesn't prevent the wait.
-    """
-    await runner.tagged.wait()
-    process.chain_stop_handler(runner.note_stop_signal)
 
 
 def _drain_before_the_server_stops(seconds: float) -> None:

@@ -29,7 +29,7 @@ Startup has these steps:
 
 1. Check that the node wouldn't be cut off (`gossip.host.cut_off`), and take part in the election.
    If this process loses, it waits as a standby (`--no-web`) or serves requests as a client of the
-   worker. Either way, it keeps trying to win, and keeps a replica of the node's tags.
+   worker. Either way, it keeps trying to win.
 2. Take over the database and load the data. Partly loaded data is never served.
 3. Serve the node's other processes (`gossip.rpc`).
 4. Open the port, under `rungossip` or a standalone `runserver`. Daphne listens from the start, so
@@ -43,9 +43,7 @@ Startup has these steps:
 
 A stop can interrupt startup, and undoes the steps in reverse order, except that the port is closed
 last. After a stop signal, a process that is serving requests first continues for
-`GOSSIP_DRAIN_TIME`. If the server is *recycling* the process, that is, replacing it with a new one,
-the process may first wait for another one to copy the tags that were set at run time (see
-`gossip.runtime.shared_tags`).
+`GOSSIP_DRAIN_TIME`.
 
 If the engine fails, a standalone process or `rungossip` exits, and a node in a site's own server
 restarts. The exception is a node whose database was taken over by a different node. That node stays
@@ -73,13 +71,11 @@ from gossip.host.launch import Role
 from gossip.host.preparation import prepare_tables
 from gossip.host.same_node import PortServed, warn_of_two_nodes
 from gossip.layer import publisher
-from gossip.rpc import draining, settings_check
+from gossip.rpc import draining, protocol, settings_check
 from gossip.rpc.remote import RemoteNode
-from gossip.rpc.tag_follower import TagFollower
 from gossip.runtime import registry
 from gossip.runtime.interfaces import DatabaseLost
 from gossip.runtime.problems import register_problems
-from gossip.runtime.shared_tags import REPLACEMENT_TIMEOUT, SharedTags, TagTable
 from gossip.runtime.tasks import Tasks, cancel, in_thread
 from gossip.stores.lock import NO_PORT
 from gossip.stores.pinned_file import pinned
@@ -142,15 +138,10 @@ class Runner:
         self._stopping = asyncio.Event()
         self._drain_for = 0.0
         self._backoff = MIN_BACKOFF
-        self._tags: TagFollower | SharedTags | None = None
         self._remote: RemoteNode | None = None
         self._departure: Departure | None = None
-        self._recycled = False
-        self._server_stopping = False
         self.signalled = False
         """Whether `stop(drain=True)` was called, as `run_command` does on a stop signal."""
-        self.tagged = asyncio.Event()
-        """Set once this process has a copy of node tags that the application set at run time."""
         self.started = asyncio.Event()
         """Set once this process is ready for requests, or an embedded node has failed to start."""
 
@@ -161,31 +152,12 @@ class Runner:
         A worker continues for as long as such a process needs it.
         """
         self.signalled |= drain
-        self.note_stop_signal()
         if drain and self.started.is_set():
             self._drain_for = self._settings.drain_time / 1000
         self._stop_requested.set()
 
-    def recycle(self) -> None:
-        """Stop a process that the server is replacing, for example after `max_requests`.
-
-        Without Redis, this makes `run` wait, for up to `REPLACEMENT_TIMEOUT` seconds, until another
-        process holds the tags that were set at run time.
-        """
-        # With Redis, don't wait for another process to copy the node's run-time tags. The
-        # `rungossip --no-web` process keeps them, so they survive the exit of a web process.
-        self._recycled = self._settings.redis_url is None
-        self._stop_requested.set()
-
-    def note_stop_signal(self) -> None:
-        """Record that the whole server may be stopping, rather than replacing this one process.
-
-        `run` then doesn't wait for a replacement process to receive the node's tags.
-        """
-        self._server_stopping = True
-
     async def run(self) -> None:
-        """Run the node, or a client of the node, until `stop` or `recycle` is called.
+        """Run the node, or a client of the node, until `stop` is called.
 
         Raises `GossipError` if the node can't start, fails, or doesn't stop in time, except in two
         cases. In a site's own server (`Role.IN_SITE`), a failure to start or run is logged and the
@@ -210,12 +182,6 @@ class Runner:
             await _first(task, self._stop_requested.wait())
             if self._drain_for:
                 await _first(task, self._drain())
-            if self._recycled:
-                # Stop the background jobs first, because the next step may wait a while for another
-                # process to copy the node's run-time tags. The site has already shut down, and may
-                # have closed resources that the jobs need.
-                await self._jobs.stop_gently()
-                await _first(task, self._hand_over_tags())
         finally:
             await self._jobs.stop_gently()
             self._stopping.set()
@@ -237,30 +203,11 @@ class Runner:
             return
         keeping = Tasks()
         if with_redis and self._remote is not None:
-            keeping.start(draining.keep_worker(self._remote.client))
+            keeping.start(draining.keep_open(self._remote.client, protocol.DRAINING))
         try:
             await registry.drain(self._drain_for)
         finally:
             await keeping.stop()
-
-    async def _hand_over_tags(self) -> None:
-        """Give another process time to copy the node tags that were set at run time.
-
-        This waits for at most `REPLACEMENT_TIMEOUT` seconds. It returns early if the whole server
-        is stopping, or if no other process is expected to connect.
-        """
-        try:
-            async with asyncio.timeout(REPLACEMENT_TIMEOUT):
-                while not (self._server_stopping or self._tags is None or self._tags.release()):  # noqa: ASYNC110  # `_tags` can change
-                    await asyncio.sleep(0.05)
-        except TimeoutError:
-            detail = (
-                "The server is replacing this process, but no other process of the node started"
-                f" within {REPLACEMENT_TIMEOUT:g} seconds. The tags that were set at run time are"
-                " lost, so set them again. To keep them in future, run `manage.py rungossip"
-                " --no-web` next to the server."
-            )
-            _log.warning("tags_not_carried", detail=detail)
 
     async def _main(self) -> None:
         async with self._outer:
@@ -311,7 +258,6 @@ class Runner:
             tokens := await self._wait(in_thread(lambda: tokens_file(settings)))
         ):
             register_problems(tokens.problems)
-        self._tags = tag_follower = TagFollower(self.tagged.set, standby=self._role is Role.WORKER)
         async with AsyncExitStack() as held, AsyncExitStack() as until_won:
             vacancy = await self._vacancy(until_won)
             duty = await self._wait(duties.choose(settings, self._role, vacancy))
@@ -325,18 +271,17 @@ class Runner:
                 held.enter_context(pinned(settings.database_alias, remember_loss=retries))
             won = None
             if duty is Duty.CANDIDATE:
-                won = await self._win_election(held, until_won, tag_follower)
+                won = await self._win_election(held, until_won)
             else:
-                await self._serve_as_client(held, until_won, tag_follower, wait=duty is Duty.CLIENT)
+                await self._serve_as_client(held, until_won, wait=duty is Duty.CLIENT)
                 if vacancy is not None and duty is Duty.SUBSTITUTE:
                     won = await self._replace_worker(held, vacancy)
             if won is None:
                 await self._stopping.wait()
                 return
-            tags = tag_follower.table
             await until_won.aclose()
             try:
-                await self._lead(*won, tags)
+                await self._lead(*won)
             except DatabaseLost as lost:
                 # A different node has taken over our database. Leave our node stopped, but don't
                 # exit: after a restart, the two nodes would take the database from each other
@@ -364,7 +309,7 @@ class Runner:
         return await held.enter_async_context(_election_of(self._settings, self._role)), builder
 
     async def _win_election(
-        self, held: AsyncExitStack, until_won: AsyncExitStack, tag_follower: TagFollower
+        self, held: AsyncExitStack, until_won: AsyncExitStack
     ) -> tuple[Election, EngineBuilder]:
         """Stand by, or serve as a client of the worker, until this process wins the election."""
         election, builder = await self._enter_election(held)
@@ -373,11 +318,11 @@ class Runner:
             if self._role is Role.WORKER:
                 node = await self._wait(connect.connect(self._settings))
                 until_won.push_async_callback(node.close)
-                await self._follow(node, until_won, tag_follower)
+                await self._follow(node, until_won)
                 _log.info("standing_by", **about)
             else:
                 _log.info("forwarding", **about)
-                await self._serve_as_client(held, until_won, tag_follower)
+                await self._serve_as_client(held, until_won)
             await self._wait(election.wait_won())
         return election, builder
 
@@ -408,7 +353,6 @@ class Runner:
         self,
         held: AsyncExitStack,
         until_won: AsyncExitStack,
-        tag_follower: TagFollower,
         *,
         wait: bool = True,
     ) -> None:
@@ -420,7 +364,7 @@ class Runner:
         node.in_other_thread = connect.shared_node
         held.callback(registry.unregister, node)
         held.push_async_callback(node.close)
-        await self._follow(node, until_won, tag_follower)
+        await self._follow(node, until_won)
         try:
             if wait:
                 timeout = connect.startup_timeout(self._settings)
@@ -431,18 +375,18 @@ class Runner:
         registry.register(node)
         self._admit_requests()
 
-    async def _follow(self, node: RemoteNode, until_won: AsyncExitStack, tags: TagFollower) -> None:
-        """Follow the worker until this process takes over the node.
+    async def _follow(self, node: RemoteNode, until_won: AsyncExitStack) -> None:
+        """Compare our settings with the worker's, until this process takes over the node.
 
-        This keeps a copy of the node's tags, and checks whether the worker's settings differ from
-        ours.
+        A standby also keeps a connection open, so that the worker knows that it has a successor.
         """
-        await until_won.enter_async_context(tags.following(node.client))
-        comparing = Tasks()
-        until_won.push_async_callback(comparing.stop)
-        comparing.start(settings_check.follow(node.client, self._settings))
+        following = Tasks()
+        until_won.push_async_callback(following.stop)
+        following.start(settings_check.follow(node.client, self._settings))
+        if self._role is Role.WORKER:
+            following.start(draining.keep_open(node.client, protocol.STANDBY))
 
-    async def _lead(self, election: Election, builder: EngineBuilder, tags: TagTable) -> None:
+    async def _lead(self, election: Election, builder: EngineBuilder) -> None:
         """Load the node's data and run the engine, now that this process has won the election.
 
         If this process has been a client, it serves reads from the database until then.
@@ -459,8 +403,6 @@ class Runner:
             if self._role is Role.WORKER or self._remote is not None:
                 _log.info("loading", detail="Loading the node's keys.")
             await self._wait(engine.prepare())
-            engine.tags.begin(database.epoch, tags, self.tagged.set)
-            self._tags = engine.tags
             await held.enter_async_context(election.lead(engine, database.epoch))
             # Stop publishing only after the departure, during which the node accepts requests.
             publishing = Tasks()

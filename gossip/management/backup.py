@@ -27,6 +27,8 @@ from gossip.stores.location import KEY_FILE, SQLITE_FILE
 from gossip.stores.sqlite import uri_to_read
 
 _OTHER_FILES: Final = (KEY_FILE, SECRET_FILE)
+_CLEANUP: Final = ("DELETE FROM gossip_standing WHERE part = 'tags'", "VACUUM")
+"""Removes the run-time tags, which will be outdated after a restore, and then the free pages."""
 
 
 def back_up(directory: str) -> str:
@@ -55,10 +57,12 @@ def back_up(directory: str) -> str:
             _copy(settings.GOSSIP, made)
             damage = _damage(made / SQLITE_FILE)
             if not damage:
-                # Drop the free pages, but never rewrite a damaged copy, which could lose rows. If
-                # `VACUUM` fails, for example for lack of space, the copy is still a valid backup.
-                with suppress(sqlite3.Error), closing(sqlite3.connect(made / SQLITE_FILE)) as copy:
-                    copy.execute("VACUUM")
+                # Never rewrite a damaged copy, which could lose rows. If a statement fails, for
+                # example for lack of space, the copy is still a valid backup.
+                with closing(sqlite3.connect(made / SQLITE_FILE, isolation_level=None)) as copy:
+                    for statement in _CLEANUP:
+                        with suppress(sqlite3.Error):
+                            copy.execute(statement)
             for path in (*made.iterdir(), made):
                 sync_path(path)
             made.rename(target)

@@ -18,7 +18,6 @@ Redis (see `gossip.host.redis.addresses`).
 | `forwarding` | forwards the connections of peers to the worker |
 | `read_cache` | caches entries in processes on the worker's machine, without delaying writes |
 | `database_reads`, `snapshot` | provide entries and cluster status while there is no worker |
-| `draining` | keeps a stopping worker running while a web process drains |
+| `draining` | tells the worker about draining web processes and standbys |
 | `settings_check` | compares each process's settings with the worker's |
-| `tag_follower` | keeps a copy of the node's tags, so that they survive a takeover |
 """

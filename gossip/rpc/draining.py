@@ -1,7 +1,8 @@
-"""Tells the worker that a web process is draining, so that the worker doesn't stop before it.
+"""Tells the worker that a web process is draining, or that a standby is ready to take over.
 
-The web process keeps a connection open for as long as it drains. The worker therefore also notices
-if that process is killed.
+A stopping worker waits for a draining web process, and doesn't leave the cluster if it has a
+standby. The other process keeps a connection open, so the worker also notices if that process is
+killed.
 """
 
 import asyncio
@@ -12,11 +13,11 @@ from gossip.rpc import protocol
 from gossip.rpc.client import RECONNECT_INTERVAL, RpcClient
 
 
-async def keep_worker(client: RpcClient) -> None:
-    """Ask whichever worker is active to keep running, until cancelled."""
+async def keep_open(client: RpcClient, path: str) -> None:
+    """Keep a connection open to this path of whichever worker is active, until cancelled."""
     while True:
         with suppress(Unavailable):
-            connection = await client.connect(protocol.DRAINING)
+            connection = await client.connect(path)
             try:
                 await connection.wait_closed()
             finally:

@@ -23,13 +23,12 @@ from websockets.http11 import Request, Response
 from gossip.conf import NodeSettings
 from gossip.core.errors import ConfigurationError, GossipError, Unavailable, WriteUnanswered
 from gossip.core.replica.entries import Entry
-from gossip.rpc import protocol, settings_check, tag_follower
+from gossip.rpc import protocol, settings_check
 from gossip.rpc.protocol import SendBuffer
 from gossip.rpc.shared_streams import Sender
 from gossip.runtime.change_counters import ChangeCounters, Location
 from gossip.runtime.interfaces import Hub, NodeInterface
 from gossip.runtime.listeners import Gap, Message, Topics
-from gossip.runtime.shared_tags import SharedTags
 from gossip.runtime.tasks import Tasks
 from gossip.runtime.watch import Change, ChangeFilter
 from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT
@@ -95,8 +94,6 @@ class Shared(Protocol):
 
     @property
     def counters(self) -> ChangeCounters: ...
-    @property
-    def tags(self) -> SharedTags: ...
 
 
 async def _no_check() -> None:
@@ -148,9 +145,8 @@ class RpcServer:
             protocol.PEER + protocol.BY_TLS: partial(self._serve_peer, local=False, tls=True),
             protocol.LOCAL_PEER + protocol.BY_TLS: partial(self._serve_peer, local=True, tls=True),
             protocol.DRAINING: self._serve_draining,
+            protocol.STANDBY: self._serve_standby,
         }
-        if shared is not None:
-            self._handlers[protocol.TAGS] = partial(self._serve_tags, shared.tags)
         if settings is not None:
             self._handlers[protocol.SETTINGS] = partial(settings_check.serve, settings)
         self._streams: dict[str, Callable[..., AsyncGenerator[object, None]]] = {
@@ -244,6 +240,11 @@ class RpcServer:
         await connection.wait_closed()
         self.draining -= 1
 
+    async def _serve_standby(self, connection: ServerConnection) -> None:
+        self._standbys += 1
+        await connection.wait_closed()
+        self._standbys -= 1
+
     # Calls
 
     async def _serve_calls(self, connection: ServerConnection) -> None:
@@ -304,20 +305,6 @@ class RpcServer:
     def _extend_counters(self) -> None:
         if self._shared is not None:
             self._shared.counters.extend(self._lease_left)
-
-    # Tags
-
-    async def _serve_tags(self, tags: SharedTags, connection: ServerConnection) -> None:
-        hello = msgspec.msgpack.decode(
-            await connection.recv(decode=False), type=tag_follower.FollowerHello
-        )
-        self._standbys += hello.standby
-        try:
-            with suppress(Unavailable):
-                await self._check()
-                await tag_follower.serve_follower(connection, tags, hello)
-        finally:
-            self._standbys -= hello.standby
 
     # Streams
 

@@ -13,7 +13,7 @@ import os
 import socket
 from collections.abc import Iterable
 from contextlib import suppress
-from typing import Final
+from typing import Final, Protocol
 
 import msgspec
 from websockets.asyncio.connection import Connection
@@ -24,7 +24,6 @@ from gossip.conf.variables import Digests, differing, engine_digests
 from gossip.core.errors import Unavailable
 from gossip.core.health import Problem
 from gossip.rpc import protocol
-from gossip.rpc.tag_follower import Upstream
 from gossip.runtime.config_reload import RELOAD_INTERVAL
 from gossip.runtime.problems import register_problems, unregister_problems
 from gossip.runtime.tasks import in_thread
@@ -37,6 +36,15 @@ _ADVICE: Final = (
 )
 
 _log = get_logger()
+
+
+class Upstream(Protocol):
+    """The part of the `RpcClient` interface that `follow` uses."""
+
+    @property
+    def session(self) -> object | None: ...
+    async def wait_connected(self, within: float | None) -> None: ...
+    async def connect(self, path: str) -> Connection: ...
 
 
 class _Profile(msgspec.Struct, frozen=True):

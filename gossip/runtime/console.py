@@ -29,7 +29,6 @@ REPEAT_AFTER: Final = 30.0
 _ONLY_FOR_DEBUGGING: Final = {
     "node",
     "database",
-    "carrying_tags",
     "running_as_worker",
     "lease_taken",
 }

@@ -27,9 +27,8 @@ from gossip.runtime.driver import Driver, JournalFactory
 from gossip.runtime.history import Record
 from gossip.runtime.in_process import InProcessNode
 from gossip.runtime.instruments import Vitals
-from gossip.runtime.interfaces import Dialer, Fetcher, Hub, OwnershipGuard, TakenOver
+from gossip.runtime.interfaces import Dialer, Fetcher, Hub, OwnershipGuard, TagTable, TakenOver
 from gossip.runtime.problems import process_problems
-from gossip.runtime.shared_tags import SharedTags
 from gossip.runtime.tasks import Tasks, cancel, in_thread
 from gossip.runtime.timers import instant
 from gossip.utils.log import get_logger
@@ -50,6 +49,8 @@ class Loaded(NamedTuple):
     """The event that starts the node, with its new incarnation and the stored members."""
     history: tuple[Record, ...] = ()
     """The history records of the last days, oldest first."""
+    tags: TagTable | None = None
+    """The tags that were set at run time."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -112,14 +113,6 @@ class Engine:
     def counters(self) -> ChangeCounters:
         """The change counters for other processes. Available after `prepare`."""
         return self._prepared.counters
-
-    @property
-    def tags(self) -> SharedTags:
-        """The node's tags that were set at run time. Available after `prepare`.
-
-        They are copied to the node's other processes, so that they survive a takeover.
-        """
-        return self._prepared.tags
 
     @property
     def incarnation(self) -> int:
@@ -191,6 +184,7 @@ class Engine:
             copies=self._components.copies,
         )
         self._driver.recorder.history.restore(step.history)
+        self._driver.restore_tags(step.tags or {})
         self.interface = InProcessNode(node, self._driver, self, self._components.offline_dir)
 
     def share(

@@ -30,6 +30,8 @@ from gossip.runtime.write_queue import Written
 
 STEP: Final = 500
 """The maximum number of entries in one chunk (a "step") that `NodeInterface.entries` yields."""
+TagTable = dict[str, tuple[str, int | None]]
+"""Each run-time tag's value and expiry time (Unix milliseconds, or None), by name."""
 
 
 class Wire(Protocol):
@@ -108,6 +110,12 @@ class Journal(Protocol):
 
         If a newer status replaces this one while it is still queued, `stored` isn't called for this
         one.
+        """
+
+    def commit_tags(self, tags: TagTable, finish: Callable[[str | None], None]) -> None:
+        """Replace the saved run-time tags, and then call `finish` with None or with the error.
+
+        As with `commit`, a failed change is never saved later.
         """
 
     def store_peer(self, peer: PeerRecord) -> None:
@@ -364,8 +372,8 @@ class NodeInterface(NodeReader, Protocol):
         """Set a tag of this node, or remove it if `value` is None.
 
         The tag expires after `lifetime` milliseconds, or never if that is None. When this returns,
-        the change is visible in `overview`, and the connected standbys and ASGI server processes
-        have a copy to use after a takeover. Raises `WriteRefused` or `WriteUnanswered`.
+        the change is committed, and visible in `overview`. Raises `WriteRefused` or
+        `WriteUnanswered`.
         """
 
     async def forget(self, node_id: str) -> None:

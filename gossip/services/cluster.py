@@ -115,8 +115,8 @@ def tag(name: str, value: str, *, ttl: float | None = None) -> None:
     """Set a tag on the local node, so that other members can find the node by it.
 
     A tag is a name and a value, such as `role=signer`. It overrides a tag with the same name in the
-    `GOSSIP_TAGS` setting. It isn't stored on disk, so it is lost when the node stops. The node
-    publishes changes to its tags at most once a second.
+    `GOSSIP_TAGS` setting. The node saves the tag in its database before this function returns, so
+    the tag survives a restart. The node publishes changes to its tags at most once a second.
 
     In async code, use `atag` instead.
 
@@ -125,7 +125,7 @@ def tag(name: str, value: str, *, ttl: float | None = None) -> None:
             hyphens. It can't start with a dot or a hyphen.
         value: The tag's value, which must be a string.
         ttl: Remove the tag after this many seconds. Setting the same value again renews the tag
-            without contacting other nodes. By default the tag lasts until the node stops.
+            without contacting other nodes. By default the tag lasts until you remove it.
 
     Returns:
         `None`.
@@ -133,6 +133,8 @@ def tag(name: str, value: str, *, ttl: float | None = None) -> None:
     Raises:
         EntryFault: If an argument is invalid.
         WriteRefused: With the reason `"tags"`, if the node's tags would exceed 1,024 bytes as JSON.
+            With `"journal"`, if the node can't save the tag. A renewal then still extends the
+            tag's lifetime, but only until the node stops.
         WriteUnanswered: If the node didn't respond in time. The tag may have been set.
         NoEngine: If the local node isn't running.
         RuntimeError: If you call it from the node's own event loop, such as in an async view.
@@ -176,7 +178,8 @@ def untag(name: str) -> None:
 
     Raises:
         EntryFault: If `name` isn't a valid tag name.
-        WriteRefused: With the reason `"setting"`, if the tag comes only from `GOSSIP_TAGS`.
+        WriteRefused: With the reason `"setting"`, if the tag comes only from `GOSSIP_TAGS`. With
+            `"journal"`, if the node can't save the change.
         WriteUnanswered: If the node didn't respond in time. The tag may have been removed.
         NoEngine: If the local node isn't running.
         RuntimeError: If you call it from the node's own event loop, such as in an async view.

@@ -5,7 +5,7 @@ query the database close the thread's connection, and raise a one-line `Configur
 database can't be read or an entry's row is damaged.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from itertools import takewhile
 from pathlib import Path
@@ -23,12 +23,14 @@ from gossip.core.replica.steps import BULK_BYTES
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.models import HistoryRow, NodeRow, PeerRow
 from gossip.runtime.history import Record
+from gossip.runtime.interfaces import TagTable
 from gossip.stores.damage import damaged_keys, note_repairs, quarantine, repair_index
 from gossip.stores.errors import database_error, explaining_errors, read_error
 from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of, restored_entry
 from gossip.stores.row_scan import LocatedRow, select_after, select_keys, select_rows
 from gossip.stores.rows import PEER_COLUMNS, peer_from_row
 from gossip.stores.sync_status import begin_sync_status, replace_cluster, write_sync_status
+from gossip.stores.tags import begin_tags
 from gossip.stores.tombstone_hashes import hashes_after
 from gossip.utils.log import get_logger
 
@@ -44,7 +46,7 @@ It is larger than `BATCH_SIZE` because no client is waiting yet, and each batch 
 
 
 class Epoch(NamedTuple):
-    """The counters and the sync status with which one run of the node begins.
+    """The counters, the sync status and the tags with which one run of the node begins.
 
     The *epoch* is a fencing token: a number in the database that increases whenever a process
     starts to run the node. The journal checks it in every transaction, so a process that has been
@@ -56,6 +58,8 @@ class Epoch(NamedTuple):
     epoch: int
     """The fencing token of this run. Processes with a lower epoch can no longer write."""
     sync_status: SyncStatus
+    tags: TagTable
+    """The tags that were set at run time."""
 
 
 class Contents(NamedTuple):
@@ -187,6 +191,7 @@ def begin_epoch(
     *,
     after_epoch: int = 0,
     cluster: str = "",
+    configured_tags: Mapping[str, str] | None = None,
     alias: str = "default",
 ) -> Epoch:
     """Save a new epoch and incarnation, and return them. `wall` is the Unix time in milliseconds.
@@ -212,6 +217,9 @@ def begin_epoch(
         nodes.filter(pk=NodeRow.ONLY).update(node_id=node_id, incarnation=incarnation, epoch=epoch)
         sync_status = begin_sync_status(alias, before, incarnation)
         renamed = replace_cluster(alias, cluster) or before.node_id != node_id
+        tags = begin_tags(
+            alias, before.incarnation, incarnation, configured_tags or {}, renamed=renamed
+        )
         forgotten = PeerRow.objects.using(alias).all().delete()[0] if renamed else 0
         if forgotten:
             sync_status = replace(sync_status, forgot_members=True)
@@ -229,7 +237,7 @@ def begin_epoch(
             " check NODE_ID and GOSSIP_DATA_DIR, and whether identity.pem was replaced."
         )
         log.warning("node_id_changed", before=before.node_id, now=node_id, detail=detail)
-    return Epoch(incarnation, epoch, sync_status)
+    return Epoch(incarnation, epoch, sync_status, tags)
 
 
 def _intact_after(

@@ -6,6 +6,7 @@
 | `withheld` | keys that release 0.3.0 withheld from peers. That release requires this row |
 | `incarnation` | the incarnation of the last start that wrote this table |
 | `cluster` | the cluster name at the last start. Releases up to 0.4.0 ignore this row |
+| `tags`, `tags_origin` | see `gossip.stores.tags`. Releases up to 0.13.0 ignore these rows |
 
 Releases that predate this table don't update it, so an outdated `incarnation` shows that one of
 them has run.
@@ -44,7 +45,7 @@ _UPSERT = """
 def write_sync_status(alias: str, sync_status: SyncStatus) -> None:
     """Replace the stored sync status."""
     # Don't rename `standing` or `withheld`. These keywords are saved as the names of the rows.
-    _write(alias, standing=replace(sync_status, withheld=()), withheld=sync_status.withheld)
+    write_parts(alias, standing=replace(sync_status, withheld=()), withheld=sync_status.withheld)
 
 
 def begin_sync_status(alias: str, before: NodeRow, incarnation: int) -> SyncStatus:
@@ -66,14 +67,14 @@ def begin_sync_status(alias: str, before: NodeRow, incarnation: int) -> SyncStat
         log.warning("standing_damaged", detail=detail)
         sync_status = UNREADABLE
     write_sync_status(alias, sync_status)
-    _write(alias, incarnation=incarnation)
+    write_parts(alias, incarnation=incarnation)
     return sync_status
 
 
 def replace_cluster(alias: str, name: str) -> bool:
     """Save the cluster name, and return True if it replaces a different name."""
     before = _parts(alias, "cluster").get("cluster")
-    _write(alias, cluster=name)
+    write_parts(alias, cluster=name)
     return before not in {None, msgspec.json.encode(name)}
 
 
@@ -140,7 +141,13 @@ def _decoded(parts: dict[str, bytes | None], name: str, shape: type[T]) -> T:
     return msgspec.json.decode(content, type=shape)
 
 
-def _write(alias: str, **parts: object) -> None:
+def read_part(alias: str, name: str, shape: type[T]) -> T:
+    """Return a row's content. Raises `msgspec.DecodeError` if the row is missing or damaged."""
+    return _decoded(_parts(alias, name), name, shape)
+
+
+def write_parts(alias: str, **parts: object) -> None:
+    """Save each keyword argument as a row."""
     encoded = {name: msgspec.json.encode(value) for name, value in parts.items()}
     with connections[alias].cursor() as cursor:
         cursor.executemany(_UPSERT, [(name, text, crc32(text)) for name, text in encoded.items()])

@@ -18,7 +18,7 @@ from django.db import Error as DatabaseFailure
 from django.db import connections, transaction
 
 from gossip.core.replica.entries import Entry
-from gossip.runtime.interfaces import DatabaseLost, EpochOver
+from gossip.runtime.interfaces import DatabaseLost, EpochOver, TagTable
 from gossip.stores import sqlite
 from gossip.stores.backlog import BacklogBatch
 from gossip.stores.damage import note_dropped, replace_damaged
@@ -34,6 +34,7 @@ from gossip.stores.rows import (
     upsert_peers,
 )
 from gossip.stores.sync_status import write_sync_status
+from gossip.stores.tags import write_tags
 from gossip.stores.tombstone_hashes import append_hashes
 
 
@@ -63,8 +64,12 @@ class Transactions:
         self._committing: Any = None
         """The driver's connection, set when all statements have run and only the commit remains."""
 
-    def commit(self, written: Sequence[Entry], learned: BacklogBatch) -> None:
+    def commit(
+        self, written: Sequence[Entry], learned: BacklogBatch, tags: TagTable | None = None
+    ) -> None:
         """Save local writes (`written`) and background changes (`learned`) in one transaction.
+
+        If `tags` is given, the transaction also replaces the run-time tags.
 
         Raises `django.db.Error`, or `TakenOver` if another process has taken over.
         """
@@ -82,7 +87,7 @@ class Transactions:
         before = connection.connection
         self._committing = None
         try:
-            self._transact(written, learned)
+            self._transact(written, learned, tags)
         except DatabaseFailure as error:
             stale = self._lost(before)
             if self._committing is not None:
@@ -91,7 +96,7 @@ class Transactions:
             connection.close()
             if not stale:
                 raise
-            self.commit(written, learned)
+            self.commit(written, learned, tags)
         self.in_doubt = False
 
     def checkpoint_early(self) -> None:
@@ -154,7 +159,9 @@ class Transactions:
         if upsert_entries(self._alias, entries) < len(entries):
             replace_damaged(self._alias, entries)
 
-    def _transact(self, written: Sequence[Entry], learned: BacklogBatch) -> None:
+    def _transact(
+        self, written: Sequence[Entry], learned: BacklogBatch, tags: TagTable | None
+    ) -> None:
         self._connect()
         kept = [peer for peer in learned.peers.values() if peer is not None]
         forgotten = [node_id for node_id, peer in learned.peers.items() if peer is None]
@@ -175,6 +182,8 @@ class Transactions:
             # tombstone that is being removed, and the upsert would skip it if that row still
             # existed.
             self._upsert(written)
+            if tags is not None:
+                write_tags(self._alias, tags)
             if kept:
                 upsert_peers(self._alias, kept)
             if forgotten:

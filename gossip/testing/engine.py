@@ -14,7 +14,15 @@ from gossip.core.user_messages import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.runtime.driver import Driver, JournalFactory
 from gossip.runtime.in_process import InProcessNode
 from gossip.runtime.instruments import Histogram
-from gossip.runtime.interfaces import DialRefused, FetchRefused, Hub, Journal, OnCommit, OnFailure
+from gossip.runtime.interfaces import (
+    DialRefused,
+    FetchRefused,
+    Hub,
+    Journal,
+    OnCommit,
+    OnFailure,
+    TagTable,
+)
 from gossip.runtime.timers import instant
 from gossip.testing.messages import MessageRecorder
 from gossip.testing.resettable import ResettableNode, SavedState
@@ -40,6 +48,9 @@ class NullJournal(Journal):
 
     def commit(self, request: RequestId, *entries: Entry) -> None:  # noqa: ARG002
         asyncio.get_running_loop().call_soon(self._committed, (request,))
+
+    def commit_tags(self, tags: TagTable, finish: Callable[[str | None], None]) -> None:  # noqa: ARG002
+        finish(None)
 
     def store_sync_status(
         self, sync_status: SyncStatus, stored: Callable[[SyncStatus], None]

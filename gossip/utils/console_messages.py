@@ -61,7 +61,6 @@ SENTENCES: Final = {
     "lease_taken": "This process has acquired the lease in Redis.",
     "taking_over": "This process is the node's worker.",
     "standby_found": "A standby worker is running.",
-    "carrying_tags": "This process has a copy of the tags that were set at run time.",
     "redis_started": "Started Redis on {socket}, as process {pid}.",
     "store_checked": "This process uses the same database as the worker.",
     "settings_differ": (

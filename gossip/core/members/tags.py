@@ -1,8 +1,8 @@
 """Tags: key-value metadata in a member's record, as in Serf.
 
-Tags from the settings are permanent. A tag set at run time is kept in memory, and overrides a
-configured tag with the same name. When a tag expires, its own node publishes a new record without
-it, so expiry doesn't depend on the clocks of other nodes.
+Tags from the settings are permanent. A tag set at run time overrides a configured tag with the same
+name. When a tag expires, its own node publishes a new record without it, so expiry doesn't depend
+on the clocks of other nodes.
 """
 
 import re
@@ -105,9 +105,8 @@ class OwnTags:
     def change(self, name: str, value: str | None, lifetime: int | None) -> None:
         """Set a tag, or remove it if `value` is None.
 
-        The tag expires after `lifetime` milliseconds. If that is None, it lasts until the node
-        stops. The caller must have validated the name and the value. A change that `check` refuses
-        is ignored.
+        The tag expires after `lifetime` milliseconds. If that is None, it never expires. The
+        caller must have validated the name and the value. A change that `check` refuses is ignored.
         """
         try:
             self.check(name, value)

@@ -8,14 +8,12 @@ from types import SimpleNamespace
 import pytest
 from structlog.testing import capture_logs
 from websockets.asyncio.client import connect, unix_connect
-from websockets.exceptions import ConnectionClosed, InvalidStatus
+from websockets.exceptions import InvalidStatus
 
 from gossip.core.errors import ConfigurationError, Unavailable
 from gossip.rpc import protocol
 from gossip.rpc.protocol import Worker
 from gossip.rpc.server import RpcServer
-from gossip.rpc.tag_follower import FollowerHello
-from gossip.runtime.shared_tags import SharedTags, TagTable
 from gossip.runtime.watch import ChangeFilter
 from gossip.utils.unix_sockets import connected_socket
 from tests.support.fakes.fake_hub import Listening
@@ -31,10 +29,8 @@ class Served:
     def __init__(self, stack):
         self.stack = stack
         self.hub, self.node = Listening(), FakeNode()
-        self.tags = SharedTags(lambda _: True)
-        self.tags.begin(2, TagTable())
         self.taken_over = False
-        shared = SimpleNamespace(tags=self.tags, counters=SimpleNamespace(extend=lambda _: None))
+        shared = SimpleNamespace(counters=SimpleNamespace(extend=lambda _: None))
         self.server = RpcServer(self.hub, self.node, "secret", check=self.check, shared=shared)
         stack.push_async_callback(self.server.close)
         self.socket = self.port = None
@@ -129,22 +125,10 @@ async def test_replaced_worker_rejects_stream(tcp, method, arguments):
     assert response.fault.text == "another worker has taken over"
 
 
-async def test_replaced_worker_neither_sends_nor_merges_tags(tcp):
-    tcp.taken_over = True
-    connection = await tcp.connect(protocol.TAGS)
-    offered = TagTable((1, 1), {"role": ("web", None)})
-    await connection.send(protocol.encode(FollowerHello(offered, standby=False)))
-    with pytest.raises(ConnectionClosed) as closed:
-        await asyncio.wait_for(connection.recv(), DEADLINE)
-    assert closed.value.rcvd.code == 1000
-    assert tcp.tags.table.tags == {}
-
-
 async def test_process_and_standby_counts_follow_open_connections(tcp):
     calls = [await tcp.connect(protocol.CALLS) for _ in range(2)]
     await until(lambda: tcp.server.processes == 2)
-    standby = await tcp.connect(protocol.TAGS)
-    await standby.send(protocol.encode(FollowerHello(TagTable(), standby=True)))
+    standby = await tcp.connect(protocol.STANDBY)
     await until(lambda: tcp.server.standbys == 1)
     assert tcp.server.processes == 1
     for connection in standby, *calls:

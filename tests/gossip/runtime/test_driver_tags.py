@@ -1,16 +1,19 @@
-"""When the driver rejects a tag, and when it drops one after a takeover."""
+"""How the driver commits, rejects and restores tags."""
 
+import asyncio
 from types import SimpleNamespace
 
 import pytest
 from structlog.testing import capture_logs
 
-from gossip.core.errors import WriteRefused
+from gossip.core.errors import WriteRefused, WriteUnanswered
 from gossip.core.events import TagRequested
 from gossip.runtime.driver import Driver
 from gossip.runtime.interfaces import TakenOver
-from gossip.runtime.shared_tags import TagTable
+from gossip.runtime.tasks import cancel
+from gossip.runtime.timers import instant
 from tests.support.fakes.runtime_fakes import MemoryJournal, ScriptedNode, no_fetcher
+from tests.support.waiting import until
 
 ROLE = TagRequested("role", "web", None)
 
@@ -63,12 +66,88 @@ async def test_worker_with_late_lease_accepts_tag_after_successful_check(driver,
     driver.guard = SimpleNamespace(late=True, check=check)
     await driver.tag(ROLE)
     assert node.events == [ROLE]
-    assert driver.tags.table.tags == {"role": ("web", None)}
 
 
 async def test_invalid_tag_of_previous_worker_is_dropped_with_warning(driver, node):
     with capture_logs() as logs:
-        driver.tags.begin(2, TagTable((1, 1), {"refused": ("v", None), "role": ("web", None)}))
+        driver.restore_tags({"refused": ("v", None), "role": ("web", None)})
     assert node.events == [ROLE]
-    assert list(driver.tags.table.tags) == ["role"]
     assert [line["tag"] for line in logs] == ["refused"]
+
+
+async def test_expired_tag_is_not_restored(driver, node):
+    now = instant().wall
+    driver.restore_tags({"over": ("v", now - 1), "left": ("v", now + 3_600_000)})
+    [event] = node.events
+    assert event.name == "left"
+    assert 0 < event.lifetime <= 3_600_000
+
+
+async def committing(driver, event):
+    """Begin a change, and return its task, the tags to commit, and the journal's callback."""
+    driver.journal.held = True
+    task = asyncio.create_task(driver.tag(event))
+    await until(lambda: driver.journal.tag_commits)
+    return task, *driver.journal.tag_commits.pop()
+
+
+async def test_tag_is_applied_and_acknowledged_only_after_commit(driver, node):
+    task, tags, finish = await committing(driver, ROLE)
+    assert tags == {"role": ("web", None)}
+    assert not task.done()
+    assert node.events == []
+    finish(None)
+    await task
+    assert node.events == [ROLE]
+
+
+async def test_tag_whose_commit_failed_is_neither_applied_nor_saved_later(driver, node):
+    task, _, finish = await committing(driver, ROLE)
+    finish("disk I/O error")
+    with pytest.raises(WriteRefused, match="disk I/O error") as refused:
+        await task
+    assert refused.value.reason == "journal"
+    assert node.events == []
+    task, tags, finish = await committing(driver, TagRequested("zone", "a", None))
+    finish(None)
+    await task
+    assert list(tags) == ["zone"]
+
+
+async def test_renewal_extends_lifetime_although_commit_fails(driver, node):
+    renewal = TagRequested("role", "web", 3_600_000)
+    await driver.tag(renewal)
+    task, _, finish = await committing(driver, renewal)
+    finish("disk I/O error")
+    with pytest.raises(WriteRefused):
+        await task
+    assert node.events == [renewal, renewal]
+
+
+async def test_committed_tag_is_applied_after_caller_is_cancelled(driver, node):
+    task, _, finish = await committing(driver, ROLE)
+    await cancel(task)
+    finish(None)
+    assert node.events == [ROLE]
+
+
+async def test_concurrent_changes_are_all_saved(driver):
+    first, _, finish = await committing(driver, ROLE)
+    second = asyncio.create_task(driver.tag(TagRequested("zone", "a", None)))
+    await asyncio.sleep(0)
+    finish(None)
+    await until(lambda: driver.journal.tag_commits)
+    tags, finish = driver.journal.tag_commits.pop()
+    finish(None)
+    await asyncio.gather(first, second)
+    assert list(tags) == ["role", "zone"]
+
+
+async def test_tag_does_not_wait_behind_commit_to_hanging_database(driver):
+    task, _, _ = await committing(driver, ROLE)
+    driver.journal.error = "the store has not answered"
+    with pytest.raises(WriteRefused, match="has not answered"):
+        await driver.tag(TagRequested("zone", "a", None))
+    await driver.close()
+    with pytest.raises(WriteUnanswered):
+        await task

@@ -1,5 +1,6 @@
 """Tests backing up a running node, and serving a backup with `rungossip --offline`."""
 
+import json
 import shutil
 import signal
 import sqlite3
@@ -37,6 +38,19 @@ def backup(cluster: Cluster, tmp_path: Path) -> Path:
     )
     assert status == 0, errors
     return target
+
+
+def test_backup_restored_over_original_database_has_no_tags(
+    node: NodeProcess, tmp_path: Path
+) -> None:
+    node.bring_up()
+    assert node.client.request("PUT", "/gossip/tags/shop", b'"old"').status == 200
+    environment = {"GOSSIP_DATA_DIR": str(node.data_dir)}
+    assert manage(environment, "gossip", "backup", f"{tmp_path}/backup")[0] == 0
+    node.stop()
+    shutil.copyfile(tmp_path / "backup/gossip.sqlite3", node.data_dir / "gossip.sqlite3")
+    node.bring_up()
+    assert json.loads(node.client.request("GET", "/gossip/tags").body)["tags"] == {}
 
 
 def test_backup_is_readable_only_by_owner(backup: Path) -> None:

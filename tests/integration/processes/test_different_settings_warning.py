@@ -78,11 +78,11 @@ def test_differing_settings_are_reported_until_rolling_restart_completes(
 
 def test_standby_logs_worker_failure_after_kill_but_not_after_graceful_stop(start):
     first, second = start("worker1"), start("worker2")
-    logged(second, "carrying_tags")
+    logged(second, "standing_by")
     first.stop()
     logged(second, "event=node ")
     assert "event=worker_failing" not in second.output.read_text()
-    logged(third := start("worker3"), "carrying_tags")
+    logged(third := start("worker3"), "standing_by")
     second.kill()
     logged(third, "event=worker_failing")
 

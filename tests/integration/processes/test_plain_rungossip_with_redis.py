@@ -287,7 +287,7 @@ def test_web_process_that_started_first_hands_node_to_worker_at_restart(node, co
 
     workers = [node.rungossip("--no-web") for _ in range(count)]
     for worker in workers:
-        logged(worker, "carrying_tags")
+        logged(worker, "standing_by")
     eventually(lambda: "standby_found" in winner.output.read_text())
     eventually(lambda: not any(process.client.health().get("reasons") for process in web))
     assert winner.stop() == 0

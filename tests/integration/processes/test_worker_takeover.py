@@ -36,7 +36,6 @@ class Processes:
     def standby(self, name: str) -> Worker:
         made = self.worker(name)
         eventually(made.has_its_part)
-        eventually(lambda: "event=carrying_tags" in made.output.read_text())
         return made
 
     def tags_at(self, worker: Worker) -> dict[str, str]:
@@ -53,9 +52,7 @@ def processes(tmp_path: Path) -> Iterator[Processes]:
 
 
 @pytest.mark.parametrize("end", ["kill", "stop"])
-def test_tags_survive_takeovers_but_not_exit_of_last_process(
-    processes: Processes, end: str
-) -> None:
+def test_tags_survive_takeovers_and_restarts(processes: Processes, end: str) -> None:
     run = processes.shell
     run("services.tag('early', '1'), services.tag('removed', '1')")
     second = processes.standby("second")
@@ -67,9 +64,7 @@ def test_tags_survive_takeovers_but_not_exit_of_last_process(
     getattr(second, end)()
     assert processes.tags_at(third) == {"late": "2"}
     getattr(third, end)()
-    # The attached shell is still running, but it isn't one of the node's processes, so it doesn't
-    # preserve the tags.
-    assert processes.tags_at(processes.worker("fourth")) == {}
+    assert processes.tags_at(processes.worker("fourth")) == {"late": "2"}
 
 
 @pytest.mark.full
@@ -92,8 +87,6 @@ def test_takeover_by_previously_frozen_standby_does_not_restore_removed_tags(
     second = processes.standby("second")
     processes.shell("services.tag('removed', '1'), services.tag('other', '1')")
     second.pause()
-    # The paused standby has the first change waiting in its socket buffer, and never receives the
-    # second.
     assert processes.shell("services.untag('other'), services.untag('removed')") == [None, None]
     processes.first.kill()
     second.resume()
@@ -101,13 +94,12 @@ def test_takeover_by_previously_frozen_standby_does_not_restore_removed_tags(
 
 
 @pytest.mark.full
-def test_web_process_preserves_tags_across_restart_of_only_worker() -> None:
+def test_tags_survive_restart_of_only_worker_with_redis() -> None:
     with (
         TemporaryDirectory() as directory,
         ScaledNode(Path(directory, "node"), web=1, workers=1, settings=SETTINGS) as scaled,
         shell(scaled.web[0]) as run,
     ):
-        eventually(lambda: "event=carrying_tags" in scaled.web[0].output.read_text())
         eventually(lambda: run("connect() and services.tag('role', 'shop')") is None)
         (worker,) = scaled.workers
         worker.kill()
@@ -125,8 +117,6 @@ def test_standby_preserves_tags_when_replacing_frozen_worker() -> None:
     ):
         scaled.web[0].kill()
         active = scaled.active
-        (standby,) = set(scaled.workers) - {active}
-        eventually(lambda: "event=carrying_tags" in standby.output.read_text())
         eventually(lambda: run("connect() and services.tag('role', 'shop')") is None)
         eventually(lambda: run("services.vitals().web_processes") == 1)
         active.pause()

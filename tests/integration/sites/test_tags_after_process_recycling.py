@@ -1,10 +1,6 @@
-"""A site's tags survive when its server recycles all processes at once.
-
-When the server shuts down instead, its processes must not wait to hand the tags over.
-"""
+"""A site's tags survive when its server recycles all processes at once."""
 
 import os
-import time
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -23,17 +19,6 @@ pytestmark = pytest.mark.full
 
 ENDING = '''
 import gc, os, pathlib, threading, time
-from gossip.host import process, runner
-from gossip.runtime import shared_tags
-
-# On a loaded machine a worker takes long to start.
-runner.REPLACEMENT_TIMEOUT = shared_tags.REPLACEMENT_TIMEOUT = 60
-
-def chain_and_report(stop, chain=process.chain_stop_handler):
-    chain(stop)
-    pathlib.Path({directory!r}, f"{{os.getpid()}}.tagged").touch()
-
-process.chain_stop_handler = chain_and_report
 
 def end_like_the_last_request():
     """Do what a server does after its most requests, once the test names this process."""
@@ -64,10 +49,10 @@ def instance(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Instanc
             made.stop(30)
 
 
-def workers(directory: Path, state: str = "runs") -> set[int]:
-    """Return the IDs of the live server processes that have created a `<pid>.<state>` file."""
+def workers(directory: Path) -> set[int]:
+    """Return the IDs of the live server processes that have created a `<pid>.runs` file."""
     running = set()
-    for file in directory.glob(f"*.{state}"):
+    for file in directory.glob("*.runs"):
         with suppress(ProcessLookupError):
             os.kill(int(file.stem), 0)
             running.add(int(file.stem))
@@ -85,10 +70,3 @@ def test_node_tags_survive_when_server_replaces_all_its_processes_at_once(
                 (tmp_path / f"{pid}.end").touch()
             eventually(lambda former=former: not former & workers(tmp_path))
             eventually(lambda: run("connect() and services.tags()") == {"role": "shop"})
-    # Wait until both server processes have the tags. A process that is stopped earlier mistakes the
-    # shutdown for recycling, and waits for a replacement.
-    eventually(lambda: len(workers(tmp_path, "tagged")) == 2)
-    began = time.monotonic()
-    instance.stop(60)
-    # Stay below 30 seconds, after which gunicorn would kill a waiting process and hide the delay.
-    assert time.monotonic() - began < 25

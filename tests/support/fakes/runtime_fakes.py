@@ -164,6 +164,7 @@ class MemoryJournal:
         self.commit_seconds = Histogram()
         self.held = False
         self.waiting: deque[RequestId] = deque()
+        self.tag_commits: list[tuple[interfaces.TagTable, Callable[[str | None], None]]] = []
         self.backlog = 0
         self.full = False
         self.error: str | None = None
@@ -211,6 +212,12 @@ class MemoryJournal:
     ) -> None:
         self.standings.append(sync_status)
         asyncio.get_running_loop().call_soon(stored, sync_status)
+
+    def commit_tags(self, tags: interfaces.TagTable, finish: Callable[[str | None], None]) -> None:
+        if self.held:
+            self.tag_commits.append((tags, finish))
+        else:
+            finish(None)
 
     def store_peer(self, peer: PeerRecord) -> None:
         self.calls.append(peer)

@@ -109,10 +109,6 @@ spec:
               value: ws://$(POD).gossip-peers.$(NAMESPACE).svc:3001/ws
             - name: GOSSIP_MAX_STATE_BYTES
               value: "480000000"
-            # A pod with an empty volume must wait for its peers. By default, it would bootstrap a
-            # new, empty cluster if they didn't respond.
-            - name: GOSSIP_FOUND_AFTER
-              value: never
             # List every pod. Update this list when you change `replicas`.
             - name: GOSSIP_BOOTSTRAP_PEERS
               value: >-

@@ -59,6 +59,7 @@ def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
         host_given="host" in given,
         local_peers_only=not FIELDS["admission"].is_set(texts),
         data_dir_given="data_dir" in given,
+        found_after_given="found_after" in given,
         max_ttl_given="max_ttl" in given,
         heartbeat_interval_given="heartbeat_interval" in given,
         suspicion_timeout_given="suspicion_timeout" in given,

@@ -85,10 +85,11 @@ class NodeSettings:
     found_after: int | None = variable(
         "GOSSIP_FOUND_AFTER",
         # The lower limit catches a number that was meant as seconds instead of milliseconds.
-        parsers.either("never", parsers.integer(1_000, 7 * _DAY)),
-        "How long a new node waits for its bootstrap peers to respond before it starts a new,"
-        " empty cluster. With `never`, it keeps waiting.",
-        default="60000",
+        parsers.auto(60_000, parsers.either("never", parsers.integer(1_000, 7 * _DAY))),
+        "How long a new node waits for its bootstrap peers before it starts a new, empty cluster."
+        " With `auto`, it keeps waiting while one of them can't be reached. With `never`, it also"
+        " keeps waiting if one of the URLs might lead to several nodes.",
+        default="auto",
         unit="ms",
         engine=True,
     )
@@ -510,6 +511,8 @@ class NodeSettings:
     """Whether `GOSSIP_DATA_DIR` was set, rather than chosen by `gossip.conf.data_dir`."""
     lists_only_itself: bool = False
     """Whether `GOSSIP_BOOTSTRAP_PEERS` was set, but only to this node's `GOSSIP_PUBLIC_URL`."""
+    found_after_given: bool = False
+    """Whether `GOSSIP_FOUND_AFTER` was set to a number or `never`, rather than left as `auto`."""
     max_ttl_given: bool = False
     heartbeat_interval_given: bool = False
     suspicion_timeout_given: bool = False
@@ -702,6 +705,7 @@ class NodeSettings:
             bootstrap=self.bootstrap_peers,
             lists_only_itself=self.lists_only_itself,
             found_after=inf if self.found_after is None else self.found_after / 1000,
+            found_after_is_set=self.found_after_given,
             admission=rules,
             interval=self.interval / 1000,
             fanout=self.fanout,

@@ -47,9 +47,11 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     A new node then checks who answers at that URL before it starts a cluster.
     """
     found_after: float = 60.0
-    """`GOSSIP_FOUND_AFTER`: how long a new node waits for a bootstrap peer that doesn't respond
-    before it starts a new cluster. With `inf`, it waits forever. The default is finite because
-    scripts often start the nodes of a new cluster one at a time."""
+    """`GOSSIP_FOUND_AFTER`: how long a new node waits for its bootstrap peers before it starts a
+    new cluster. With `inf`, it waits forever."""
+    found_after_is_set: bool = False
+    """Whether the operator chose `found_after`. If not, the node keeps waiting for a bootstrap peer
+    that it can't reach, and the limit applies only to a URL that may lead to several nodes."""
     admission: Rules = Rules()
     """The initial rules for which nodes may join. A `RulesChanged` event replaces them."""
 

@@ -178,7 +178,7 @@ REASONS = (
         "This node is new, and a bootstrap peer that may have the cluster's data doesn't respond."
         " This node serves the keys that it has and accepts unconditional writes, but a key that"
         " is missing here may exist on another node. Conditional writes, exports and /readyz fail"
-        " with HTTP 503. After the time in GOSSIP_FOUND_AFTER, this node starts a new cluster.",
+        " with HTTP 503.",
         "Start the listed nodes. If this is the first node of a new cluster, start it without"
         " GOSSIP_BOOTSTRAP_PEERS.",
     ),

@@ -97,8 +97,18 @@ def test_new_node_waiting_for_peers_reports_stale_data_and_rejects_conditional_w
     assert [(host.node.ready, host.node.stale) for host in cluster.up] == [(True, None)] * 3
 
 
-def test_local_write_and_restart_do_not_make_new_node_ready_while_peers_are_down() -> None:
+def test_new_node_keeps_waiting_for_unreachable_bootstrap_peers_by_default() -> None:
     cluster, new = all_down_and_one_empty()
+    cluster.run(600)
+    new.write("setting", b'"default"', only_if=Absent())
+    assert (new.node.ready, words(new)[0]) == (False, "provisional")
+    cluster.restart("n000")
+    cluster.wait_for(lambda: new.node.ready, within=15)
+    assert value(new, "setting") == b'"chosen"'
+
+
+def test_local_write_and_restart_do_not_make_new_node_ready_while_peers_are_down() -> None:
+    cluster, new = all_down_and_one_empty(found_after_is_set=True)
     cluster.run(30)
     new.write("own", b"1")
     cluster.run(1)
@@ -121,14 +131,14 @@ def test_node_with_infinite_bootstrap_timeout_bootstraps_only_once_all_peers_res
 
 
 def test_time_spent_stalled_does_not_count_towards_bootstrap_timeout() -> None:
-    cluster, new = all_down_and_one_empty()
+    cluster, new = all_down_and_one_empty(found_after_is_set=True)
     cluster.stall("n002", 100)
     cluster.run(110)
     assert not new.node.ready
 
 
 def test_unresponsive_bootstrap_peer_of_one_node_delays_bootstrap_of_all_nodes() -> None:
-    cluster = Cluster(1, 4)
+    cluster = Cluster(1, 4, settings={"found_after_is_set": True})
     for before, name in ("n001", "n002"), ("n002", "n003"):
         host = cluster.hosts[name]
         host.config = replace(host.config, bootstrap=(url_of(before),))
@@ -139,13 +149,48 @@ def test_unresponsive_bootstrap_peer_of_one_node_delays_bootstrap_of_all_nodes()
     assert all(host.node.ready for host in cluster.up)
 
 
-def test_new_nodes_delay_bootstrap_if_bootstrap_url_may_lead_to_several_nodes() -> None:
-    shared = "ws://cluster.example/ws"
-    cluster = Cluster(1, 2, settings={"bootstrap": (shared,)})
-    cluster.world.network.register(shared, "n000")
-    cluster.start()
-    cluster.run(50)
+SHARED = "ws://cluster.example/ws"
+with_and_without_key = pytest.mark.parametrize(
+    "admission", [Rules(), rules(Admission.REQUIRE, KEY)], ids=["no key", "key"]
+)
+
+
+@with_and_without_key
+@pytest.mark.parametrize("outage", [0, 200])
+def test_new_nodes_bootstrap_one_minute_after_shared_url_starts_answering(admission, outage):
+    """The URL may also lead to a node that has data. With a key, it answers with a redirect."""
+    cluster = Cluster(1, 3, settings={"bootstrap": (SHARED,), "admission": admission})
+    if outage:
+        cluster.start()
+        cluster.run(outage)
+    cluster.world.network.register(SHARED, "n000")
+    if not outage:
+        cluster.start()
+    cluster.run(55)
+    for host in cluster.up:
+        assert host.node.stale == "provisional"
+        assert "within 60 seconds" in host.node.overview(host.clock()).reasons[0]
+    all_get_ready(cluster)
+
+
+def test_new_node_keeps_waiting_if_shared_url_leads_only_to_itself() -> None:
+    cluster = Cluster(1, 2, settings={"bootstrap": (SHARED,)})
+    cluster.world.network.register(SHARED, "n000")
+    cluster.start("n000")
+    cluster.run(200)
+    assert not cluster.hosts["n000"].node.ready
+
+
+@with_and_without_key
+def test_new_node_behind_shared_url_keeps_waiting_for_bootstrap_peer_of_its_peer(admission):
+    cluster = Cluster(1, 3, settings={"admission": admission})
+    cluster.world.network.register(SHARED, "n001")
+    last = cluster.hosts["n002"]
+    last.config = replace(last.config, bootstrap=(SHARED,))
+    cluster.start("n001", "n002")
+    cluster.run(200)
     assert [host.node.stale for host in cluster.up] == ["provisional"] * 2
+    assert "keeps waiting" in last.node.overview(last.clock()).reasons[0]
 
 
 def test_a_restarted_node_lists_all_members_as_soon_as_it_is_ready() -> None:
@@ -235,7 +280,7 @@ def in_a_row(seed: int, size: int = 6) -> Cluster:
     Each host's bootstrap peer is the previous host. The first host uses n001.
     """
     conditions = Conditions(latency=0.02, jitter=0.1)
-    cluster = Cluster(seed, size, conditions=conditions, settings={"found_after": inf})
+    cluster = Cluster(seed, size, conditions=conditions)
     names = list(cluster.hosts)
     for at, host in enumerate(cluster.hosts.values()):
         host.config = replace(host.config, bootstrap=(url_of(names[abs(at - 1)]),))
@@ -256,7 +301,7 @@ def all_get_ready(cluster: Cluster) -> None:
 @pytest.mark.parametrize("seed", range(5))
 @pytest.mark.parametrize("hidden", [(), ("n002", "n003", "n004", "n005")], ids=["public", "NAT"])
 def test_two_new_sites_joined_by_one_connection_bootstrap_cluster(seed: int, hidden) -> None:
-    cluster = Cluster(seed, 6, bootstraps=2, unreachable=hidden, settings={"found_after": inf})
+    cluster = Cluster(seed, 6, bootstraps=2, unreachable=hidden)
     east, west = ["n000", "n002", "n003"], ["n001", "n004", "n005"]
     for gateway, *others in east, west:
         for host in map(cluster.hosts.get, others):
@@ -277,6 +322,16 @@ def test_no_node_bootstraps_while_distant_member_waits_for_bootstrap_peer(seed: 
     assert [host.name for host in cluster.up if host.node.ready] == []
     cluster.start("n000")
     all_get_ready(cluster)
+
+
+def test_node_behind_shared_url_keeps_waiting_for_bootstrap_peer_of_distant_member() -> None:
+    cluster = in_a_row(1)
+    cluster.world.network.register(SHARED, "n004")
+    last = cluster.hosts["n005"]
+    last.config = replace(last.config, bootstrap=(SHARED,))
+    cluster.start(*list(cluster.hosts)[1:])
+    cluster.run(130)
+    assert [host.name for host in cluster.up if host.node.ready] == []
 
 
 @pytest.mark.parametrize("seed", range(5))

@@ -48,7 +48,7 @@ def test_node_turned_away_at_connection_limit_syncs_without_reporting_keys_missi
 
 
 def test_node_referred_to_unreachable_members_retries_instead_of_bootstrapping():
-    cluster, [*rest, last] = rush(settings={"found_after": 1.0})
+    cluster, [*rest, last] = rush(settings={"found_after": 1.0, "found_after_is_set": True})
     cluster.write("n000", "key", b"1")
     cluster.partition([last], rest)
     cluster.start(*rest, apart=0.005)

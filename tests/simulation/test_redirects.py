@@ -13,6 +13,7 @@ from tests.simulation.observations import denied, value, words
 from tests.support.core.core_handshake import KEY, rules
 
 PUBLIC_URL = "ws://public.example:3000/ws"
+SOON = {"found_after": 1.0, "found_after_is_set": True}
 
 
 def peer_with_broken_url(**new_node_settings):
@@ -49,7 +50,7 @@ def test_failed_redirect_keeps_new_node_unready(settings):
 
 
 def test_redirect_that_times_out_blocks_bootstrap_even_with_short_bootstrap_timeout():
-    cluster, new = peer_with_broken_url(found_after=1.0)
+    cluster, new = peer_with_broken_url(**SOON)
     cluster.world.network.register(PUBLIC_URL, "n002")
     cluster.partition(["n002"])
     cluster.start("n001")
@@ -75,7 +76,7 @@ def test_new_node_joins_when_redirect_target_starts_working():
 
 
 def test_redirect_from_vanished_node_stops_blocking_bootstrap():
-    cluster, new = peer_with_broken_url()
+    cluster, new = peer_with_broken_url(found_after_is_set=True)
     cluster.start("n001")
     cluster.run(100)
     assert not new.node.ready
@@ -103,7 +104,7 @@ def test_new_node_does_not_report_existing_key_as_missing_while_redirect_times_o
     [("n001", "this node itself answers there"), ("n002", "another node answers there")],
 )
 def test_redirect_that_leads_to_wrong_node_keeps_new_node_unready(answers, cause):
-    cluster, new = peer_with_broken_url(found_after=1.0, bootstrap=(url_of("n000"), url_of("n002")))
+    cluster, new = peer_with_broken_url(**SOON, bootstrap=(url_of("n000"), url_of("n002")))
     # n002 is new too, and waits for a bootstrap peer that never answers.
     other = cluster.hosts["n002"]
     other.config = replace(other.config, bootstrap=("ws://silent.example/ws",), found_after=inf)

@@ -9,7 +9,6 @@ watch and write on all nodes throughout. The seed also chooses the settings of t
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import chain
-from math import inf
 from random import Random
 from typing import Any
 
@@ -95,7 +94,7 @@ def troubles(
     faults = faults or [*rng.choice([(), ("clock",), ("clocks",)]), *rng.sample(sorted(FAULTS), 3)]
     settings = dict(SETTINGS.get(story, {}))
     if rng.random() < 0.3:
-        settings["found_after"] = inf
+        settings["found_after_is_set"] = True
     if story in FORGETFUL or (story is nothing and rng.random() < 0.7):
         settings |= _forgetful(rng, GRACE if story in FORGETFUL else SHORT_GRACE)
     if "clocks" in faults:

@@ -23,11 +23,12 @@ from math import inf
 import msgspec
 
 from gossip.core.bounded import BoundedDict
-from gossip.core.context import Context
+from gossip.core.context import CloseCode, Context
 from gossip.core.effects import Dial, ForgetPeer, Notice, NoticeKind
 from gossip.core.links import SETTLED_AGE
 from gossip.core.members.dial_failures import (
     ABSENT,
+    CLOSE_REASONS,
     OURSELVES,
     UNPROVEN,
     URL_TAKEN,
@@ -322,7 +323,7 @@ class DialScheduler:
         # Other nodes may be retrying this URL too, so back off further in a larger cluster.
         #
         # Don't do so while this node is still searching for a cluster. A bootstrap peer that we
-        # haven't reached can delay the start of a new cluster by up to `found_after` seconds.
+        # haven't reached delays the start of a new cluster.
         sharing = 1 if context.phase.searching else max(1, len(self._table.active()) + overdue)
         longest = min(config.dial_backoff_max * sharing, MAX_BACKOFF)
         wait = backoff(config.dial_backoff, target.failures, longest)
@@ -441,6 +442,13 @@ class DialScheduler:
     def silent_bootstrap(self) -> list[str]:
         """Return the bootstrap URLs that aren't the public URL of this node or a connected peer."""
         return self._without_peers(self._config.bootstrap)
+
+    def answers(self, url: str) -> bool:
+        """Return True if the last attempt at this bootstrap URL led to a join or a redirect."""
+        target = self._targets.get(url)
+        if target is not None and target.failures:
+            return target.cause == CLOSE_REASONS[CloseCode.ELSEWHERE]
+        return target is not None and target.node_id is not None
 
     def refusals(self) -> list[tuple[str, str]]:
         """Return (URL, cause) pairs for the nodes that answered, but that we couldn't join.

@@ -155,8 +155,7 @@ class Overlay:
         """
         if self._context.phase.searching:
             # Keep all connections while this node is still looking for an existing cluster. If it
-            # disconnected from a bootstrap peer, it might have to wait for GOSSIP_FOUND_AFTER
-            # before it could start a new cluster.
+            # disconnected from a bootstrap peer, it couldn't start a new cluster.
             return []
         before = self._context.now.monotonic - SETTLED_AGE
         hidden = self._context.config.gossip_endpoint is None

@@ -10,17 +10,19 @@ its bootstrap peers. The first matching case applies:
 3. A peer is downloading the data. That peer has found a cluster, so wait.
 4. All bootstrap peers are connected, and no peer is waiting. Bootstrap as soon as we know that no
    member has the data.
-5. Some bootstrap peers are silent. Become provisional, and bootstrap after `found_after`.
-
-A host name that resolves to several nodes counts as silent, because any of those nodes may have the
-data. Each node includes its reason for waiting in its root hash, so that its peers wait too. If a
-peer reports that it is in case 1, 2 or 5, that case also applies to this node. A node that has been
-in contact with a cluster's data before also waits for `found_after` in case 5, but doesn't become
-provisional.
+5. Some bootstrap peers are silent. Become provisional, and keep waiting. Bootstrap after
+   `found_after` only if the operator has set it.
+6. Every bootstrap URL answers, but some are *ambiguous*. Become provisional, and bootstrap once
+   this has lasted for `found_after`.
 
 A bootstrap URL counts as connected only if it has the same address as the `GOSSIP_PUBLIC_URL` of a
-peer or of this node. Any other URL counts as silent, so a new cluster that uses one never starts if
-`GOSSIP_FOUND_AFTER` is `never`.
+peer or of this node. Any other URL that answers is ambiguous, because it may resolve to several
+nodes, and any of those may have the data. It counts as silent if the operator has set
+`found_after`, or if this node has been in contact with a cluster's data before. In that last case,
+the node waits without becoming provisional.
+
+Each node includes its reason for waiting in its root hash, so that its peers wait too. If a peer
+reports that it is in case 1, 2, 5 or 6, that case also applies to this node.
 
 If the only bootstrap URL is this node's own, the node first dials that URL, in case its settings
 were copied from a running node. It bootstraps if it reaches itself, or if nobody answers.
@@ -40,6 +42,7 @@ checks only its peers.
 
 from collections.abc import Iterator
 from hashlib import sha256
+from math import inf
 
 import msgspec
 
@@ -54,7 +57,7 @@ from gossip.core.members.member import Status
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.reconnect import Reconnector
 from gossip.core.replica.anti_entropy import AntiEntropy
-from gossip.core.replica.digests import REFUSED, SILENT, Stage
+from gossip.core.replica.digests import AMBIGUOUS, REFUSED, SILENT, Stage
 from gossip.core.replica.phases import Phase, Trigger
 from gossip.core.wire.fields import to_json
 
@@ -93,6 +96,8 @@ class Bootstrap:
         `step` adds `STEP` instead of reading the clock, so that time in which the process was
         suspended doesn't count.
         """
+        self._ambiguous_for = 0.0
+        """For how many seconds in a row only ambiguous URLs have kept this node waiting."""
 
     @property
     def _met_cluster(self) -> bool:
@@ -100,11 +105,14 @@ class Bootstrap:
         return self._context.sync_status.contact is not None
 
     def waits_for(self) -> str:
-        """Return `REFUSED` or `SILENT` if a refusal or a silent node makes us wait, or else ""."""
+        """Return this node's own reason for waiting: `REFUSED`, `SILENT`, `AMBIGUOUS` or ""."""
         if self._dials.refusals():
             return REFUSED
-        missed = self._met_cluster and self._table.any_silent()
-        return SILENT if missed or self._dials.silent_bootstrap() else ""
+        if not (urls := self._dials.silent_bootstrap()):
+            return SILENT if self._met_cluster and self._table.any_silent() else ""
+        if self._met_cluster or self._context.config.found_after_is_set:
+            return SILENT
+        return AMBIGUOUS if all(map(self._dials.answers, urls)) else SILENT
 
     def step(self) -> Trigger:
         """Check whether to keep waiting or to bootstrap. Call this every `STEP` seconds."""
@@ -116,6 +124,10 @@ class Bootstrap:
         # Offer to start a new cluster only after `SEARCH_TIME` seconds. Most clusters have started
         # by then, and each offer costs a membership update.
         self.offer(willing=not (waits or fetching or checking) and self._silence >= SEARCH_TIME)
+        # A member that we aren't connected to can't tell us that it waits for a silent peer.
+        hears_all = self._table.sparse or self._table.linked_to_all()
+        only_ambiguous = waits == {AMBIGUOUS} and hears_all and not fetching
+        self._ambiguous_for = self._ambiguous_for + STEP if only_ambiguous else 0.0
         if REFUSED in waits or fetching:
             self._silence = 0.0
             return Trigger.REFUSAL if REFUSED in waits else Trigger.UNDECIDED
@@ -131,7 +143,8 @@ class Bootstrap:
         # redirect expires, don't start a cluster or report keys as missing.
         if self._dials.redirects.unresolved():
             return Trigger.UNDECIDED
-        if waited >= self._context.config.found_after:
+        config = self._context.config
+        if (waited if config.found_after_is_set else self._ambiguous_for) >= config.found_after:
             return Trigger.FOUND
         return Trigger.UNDECIDED if self._met_cluster or waited < SEARCH_TIME else Trigger.SILENCE
 
@@ -185,7 +198,9 @@ class Bootstrap:
         elif self._context.phase is Phase.PROVISIONAL:
             silent = abbreviate(self._dials.silent_bootstrap(), str)
             awaited = silent or "another node's bootstrap peer"
-            if self._dials.failing_bootstrap() and not self._context.links.best():
+            if self._ambiguous_for:
+                awaited = f"a node with data through {silent or 'the bootstrap URL of a peer'}"
+            elif self._dials.failing_bootstrap() and not self._context.links.best():
                 awaited = "a bootstrap peer"  # The reason `bootstrap` gives the URL.
             yield self._waiting(
                 Problem.PROVISIONAL,
@@ -225,13 +240,21 @@ class Bootstrap:
     def _waiting(self, problem: Problem, detail: str, *, for_readiness: str) -> Report:
         """Report a problem, followed by what this node will do if it finds no peer."""
         after = self._context.config.found_after
-        if after == float("inf"):
+        if after == inf:
             plan = "This node keeps waiting, because GOSSIP_FOUND_AFTER is never."
             brief = "this node waits, since GOSSIP_FOUND_AFTER is never"
-        else:
+        elif self._context.config.found_after_is_set:
             plan = (
                 f"After {describe_duration(after)} without a response (GOSSIP_FOUND_AFTER), this"
                 " node starts a new cluster."
             )
             brief = f"this node founds a cluster after {after:g} s of silence"
+        elif self._ambiguous_for:
+            plan = f"If it finds none within {describe_duration(after)}, it starts a new cluster."
+            brief = f"this node founds a cluster after {after:g} s among new nodes"
+        else:
+            plan = (
+                "This node keeps waiting. To start a new cluster instead, set GOSSIP_FOUND_AFTER."
+            )
+            brief = "this node waits"
         return problem.report(f"{detail} {plan}", for_readiness=f"{for_readiness}; {brief}")

@@ -27,9 +27,9 @@ from gossip.core.replica.entries import MAX_VERSION, OF_ENTRY, OF_KEY, Entry
 MODULUS = 2**128
 """The modulus of the root hash's sum. It is so large that 2^64 hashes of 64 bits can't overflow."""
 Count = Annotated[int, Meta(ge=0, le=MAX_VERSION)]
-SILENT, REFUSED = "silent", "refused"
+SILENT, REFUSED, AMBIGUOUS = "silent", "refused", "ambiguous"
 """The reasons that a node can report for not starting a new cluster yet (`Root.waits`): another
-node doesn't respond, or an attempt to join was refused.
+node doesn't respond, an attempt to join was refused, or a URL that responds may lead to more nodes.
 """
 
 PARTS = 256

@@ -304,8 +304,15 @@ def test_default_timeouts_are_adjusted_only_to_avoid_conflict_with_configured_ti
     assert core.suspicion_timeout_is_set == (name == "GOSSIP_SUSPICION_TIMEOUT")
 
 
+@pytest.mark.parametrize(("value", "is_set"), [("", False), ("60000", True), ("never", True)])
+def test_bootstrap_timeout_counts_as_set_even_if_it_is_one_minute(value: str, is_set: bool) -> None:
+    assert settings(GOSSIP_FOUND_AFTER=value).core("0x1", "0x2").found_after_is_set == is_set
+
+
 def test_auto_is_equivalent_to_unset_variable() -> None:
-    node = settings(GOSSIP_MAX_TTL="auto", GOSSIP_SUSPICION_TIMEOUT="auto")
+    node = settings(
+        GOSSIP_MAX_TTL="auto", GOSSIP_SUSPICION_TIMEOUT="auto", GOSSIP_FOUND_AFTER="auto"
+    )
     assert node.core("0x1", "0x2") == settings().core("0x1", "0x2")
     assert (node.max_ttl, node.suspicion_timeout) == (5, 30_000)
     assert list(fixed_limits(node)) == []

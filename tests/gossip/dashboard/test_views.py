@@ -443,6 +443,9 @@ async def test_overview_counts_members_and_encrypted_connections(
         assert said in text, said
 
 
+GIVES_UP = {"bootstrap_peers": ("ws://b/ws",), "found_after_given": True}
+
+
 @pytest.mark.parametrize(
     ("changes", "said"),
     [
@@ -450,8 +453,9 @@ async def test_overview_counts_members_and_encrypted_connections(
         ({"copies": 2}, "A write succeeds once 2 nodes have saved it"),
         ({"copies": "all"}, "A write succeeds once all nodes have saved it"),
         ({"bootstrap_peers": ()}, "First start bootstraps a new cluster"),
-        ({"bootstrap_peers": ("ws://b/ws",), "found_after": 5_000}, "bootstraps after 5 s"),
-        ({"bootstrap_peers": ("ws://b/ws",), "found_after": 60_000}, "after 1 min Who"),
+        ({"bootstrap_peers": ("ws://b/ws",)}, "First start waits for its bootstrap peers"),
+        (GIVES_UP | {"found_after": 5_000}, "bootstraps after 5 s"),
+        (GIVES_UP | {"found_after": 60_000}, "after 1 min Who"),
         ({"bootstrap_peers": ("ws://b/ws",), "found_after": None}, "waits for its bootstrap"),
         ({"local_http": True}, "Who can read anyone on this machine"),
         ({"local_http": True}, "Who can write anyone on this machine"),

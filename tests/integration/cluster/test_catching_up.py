@@ -1,6 +1,7 @@
 """What clients see while a node starts, catches up with its cluster, or stops."""
 
 import json
+import re
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -13,6 +14,7 @@ from gossip.core.replica.entries import Entry
 from tests.integration.cluster_keys import give
 from tests.support.clients.node_client import Answer, Client
 from tests.support.core.frames import join, root, sync
+from tests.support.docs.manual import text_of
 from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.prefilled_database import fill
@@ -75,6 +77,23 @@ def test_node_bootstraps_cluster_if_bootstrap_peer_starts_late(make: Make) -> No
     assert create(early.client, "k").status == 201
     later.bring_up()
     eventually(lambda: later.client.read("k").status == 200)
+
+
+@pytest.mark.full
+def test_troubleshooting_steps_make_node_ready_after_its_peers_are_gone(make: Make) -> None:
+    steps = text_of("docs/operating/troubleshooting.md").split("### The peers that had the data")[1]
+    node = make(make())
+    node.start()
+    first_answer(lambda: node.client.read("own"))
+    node.client.set("own", 1)
+    eventually(lambda: "This node keeps waiting" in str(node.client.health()))
+    node.stop()
+    node.settings |= dict(re.findall(r"1\. Set `(\w+)=(\w+)`", steps))
+    node.bring_up()
+    node.stop()
+    del node.settings["GOSSIP_FOUND_AFTER"]
+    node.bring_up()
+    assert node.client.data() == {"own": 1}
 
 
 def test_node_returns_503_for_missing_keys_while_catching_up(make: Make) -> None:
@@ -157,7 +176,7 @@ def test_empty_node_started_before_its_peer_does_not_overwrite_existing_key(make
     old.bring_up()
     old.client.set("setting", "chosen")
     old.stop()
-    new = make(old, GOSSIP_FOUND_AFTER="never")
+    new = make(old)
     new.start()
     missing = first_answer(lambda: new.client.read("setting"))
     assert (missing.status, missing.headers["Gossip-Stale"]) == (404, "provisional")

@@ -64,7 +64,7 @@ def test_services_select_pods_and_only_peer_service_includes_unready_pods() -> N
 def test_pods_list_all_replicas_as_bootstrap_peers_and_never_bootstrap_alone() -> None:
     pods = [environment(f"gossip-{n}", {"tokens": TOKEN}) for n in range(STATEFUL_SET["replicas"])]
     for pod in pods:
-        assert pod["GOSSIP_FOUND_AFTER"] == "never"
+        assert "GOSSIP_FOUND_AFTER" not in pod
         named = [url.strip() for url in pod["GOSSIP_BOOTSTRAP_PEERS"].split(",")]
         assert named == [each["GOSSIP_PUBLIC_URL"] for each in pods]
     assert STATEFUL_SET["podManagementPolicy"] == "Parallel"

@@ -124,7 +124,7 @@ def test_two_machine_guide_replicates_flag_and_serves_it_while_nodes_are_down(
     shutil.rmtree(second.state)
     assert second.page() == 500
     second.start_node()
-    eventually(lambda: "GOSSIP_FOUND_AFTER is never" in str(second.api.health()))
+    eventually(lambda: "This node keeps waiting" in str(second.api.health()))
     assert (second.page(), second.api.is_ready()) == (500, False)
     first.start_node()
     eventually(lambda: second.page() == "Sale!")

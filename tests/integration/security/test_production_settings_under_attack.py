@@ -63,7 +63,7 @@ def variables(keys: Path, own: str, first: str) -> dict[str, str]:
         "GOSSIP_BOOTSTRAP_PEERS": url(first),
         "GOSSIP_CLUSTER_KEYS_FILE": str(keys),
     }
-    assert len(shown) == len(shown | ours) == 7
+    assert len(shown) == len(shown | ours) == 6
     return shown | ours
 
 

@@ -140,8 +140,8 @@ def test_node_does_not_bootstrap_while_peer_is_downloading() -> None:
     assert subject.node.readiness_problem == "catching-up"
 
 
-def test_new_node_that_reaches_no_peer_bootstraps_a_cluster_after_one_minute() -> None:
-    subject, seen = started(), []
+def test_new_node_that_reaches_no_peer_bootstraps_after_configured_timeout() -> None:
+    subject, seen = started(found_after_is_set=True), []
     for seconds in SEARCH_TIME - 0.5, 1.0, 57.0, 1.0:
         subject.wait(seconds)
         seen.append((subject.node.readiness_problem, subject.node.stale))
@@ -335,13 +335,19 @@ def test_recently_joined_node_stays_unready_if_peer_with_more_data_disconnects()
     assert subject.node.readiness_problem == "behind"
 
 
-def test_health_of_node_that_found_no_cluster_shows_bootstrap_timeout() -> None:
-    soon, never = started(), started(found_after=inf)
-    for subject, end in (soon, "after 60 s of silence"), (never, "GOSSIP_FOUND_AFTER is never"):
-        subject.wait(5.0)
-        assert subject.readiness_reasons()[0].endswith(end)
-    assert "After 60 seconds without a response" in soon.reasons()[0]
-    assert "GOSSIP_FOUND_AFTER is never" in never.reasons()[0]
+@pytest.mark.parametrize(
+    ("settings", "brief", "plan"),
+    [
+        ({}, "this node waits", "keeps waiting. To start a new cluster instead, set GOSSIP_FOUND"),
+        ({"found_after_is_set": True}, "after 60 s of silence", "After 60 seconds without a"),
+        ({"found_after": inf}, "GOSSIP_FOUND_AFTER is never", "GOSSIP_FOUND_AFTER is never"),
+    ],
+)
+def test_health_of_node_that_found_no_cluster_shows_bootstrap_timeout(settings, brief, plan):
+    subject = started(**settings)
+    subject.wait(5.0)
+    assert subject.readiness_reasons()[0].endswith(brief)
+    assert plan in subject.reasons()[0]
 
 
 @pytest.mark.parametrize(("members", "stale"), [("a", "behind"), ("", None)])

@@ -161,6 +161,8 @@ class Lookup(registry.Fallback):
 
     def why_no_node(self) -> str:
         node = settings.GOSSIP
+        if why := _why_no_directory(node):
+            return why
         directory = f"GOSSIP_DATA_DIR={node.data_dir}"
         if _needs_no_port(node):
             command = "`manage.py rungossip --no-web`"
@@ -180,7 +182,7 @@ class Lookup(registry.Fallback):
         node = settings.GOSSIP
         if blocked := file_in_the_way(node.data_dir):
             return blocked
-        if not can_have_threads():
+        if _why_no_directory(node) or not can_have_threads():
             return None
         command = "rungossip --no-web`" if _needs_no_port(node) else "rungossip` on a free PORT"
         return (
@@ -195,6 +197,11 @@ class Lookup(registry.Fallback):
         """
         stored, self._why_deployed = _check_development_store() if _may_be_laptop() else (None, "")
         return stored
+
+
+def _why_no_directory(node: NodeSettings) -> str | None:
+    # With Redis, this process can reach a node without having a data directory.
+    return None if node.redis_url else data_dir.why_required(node)
 
 
 def _needs_no_port(node: NodeSettings) -> bool:

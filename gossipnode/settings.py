@@ -14,6 +14,7 @@ from django.utils.functional import SimpleLazyObject
 
 from gossip.conf import load
 from gossip.conf.backends import caches_of, channel_layer_of
+from gossip.conf.data_dir import outside_project
 from gossip.conf.databases import settings_of
 from gossip.conf.secret import secret_key
 from gossip.core.errors import ConfigurationError
@@ -22,6 +23,8 @@ BASE_DIR = Path(__file__).resolve().parent.parent
 
 try:
     GOSSIP = load(os.environ, Path.cwd())
+    # If the current directory has no manage.py, the default data directory is in ~/.local/state.
+    GOSSIP = outside_project(GOSSIP)
     # An SQLite file in the data directory, or DATABASE_URL. It holds the node's data and admin
     # users.
     DATABASES = {"default": settings_of(GOSSIP.database, GOSSIP.data_dir)}

@@ -3,6 +3,7 @@
 import gc
 import os
 import resource
+import secrets
 import signal
 import sys
 from collections.abc import AsyncIterator, Generator, Iterator
@@ -149,6 +150,23 @@ def _no_node_in_memory() -> None:
     own tests need to see what happens when no node is running.
     """
     registry.set_fallback(_NoNodeInMemory())
+
+
+@pytest.fixture(autouse=True, scope="session")
+def _state_directories(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    """Keep the data of nodes that start outside a project out of the real home directory."""
+    parent = tmp_path_factory.mktemp("state")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("XDG_STATE_HOME", str(parent))
+        yield parent
+
+
+@pytest.fixture(autouse=True)
+def _own_state_directory(_state_directories: Path) -> Iterator[None]:
+    """Give each test its own state directory, so that it can't find an earlier test's data."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("XDG_STATE_HOME", str(_state_directories / secrets.token_hex(4)))
+        yield
 
 
 @pytest.fixture(autouse=True, scope="module")

@@ -5,11 +5,16 @@ However, Django users expect a server to use the same database as `migrate` and 
 its port. So `runserver` and `daphne` sometimes use the directory of those commands instead of their
 own port's. `borrow` and `share_in` implement this.
 
-The default directory is inside the project, so a deployment may copy it to production. A
-developer's test values would then replace the cluster's values. To prevent that, a marker file is
-added to a default directory that is created in development, and a node with that marker refuses to
-start with bootstrap peers. With `DEBUG` off, it also rejects incoming peers. The marker is created
-only in the user's own Django project, not for a standalone node.
+A default directory is lost when a site is deployed into a new folder, or when a standalone node is
+started from another directory, and the node would then be ready but empty. So a site with `DEBUG`
+off doesn't create one (`require`), and a standalone node that isn't started in a project uses the
+user's state directory (`outside_project`). A default directory that already exists is always used.
+
+A deployment may also copy a directory that is inside the project to production. A developer's test
+values would then replace the cluster's values. To prevent that, a marker file is added to such a
+directory if it is created in development, and a node with that marker refuses to start with
+bootstrap peers. With `DEBUG` off, it also rejects incoming peers. The marker is created only in the
+user's own Django project, not for a standalone node.
 """
 # ruff: noqa: PTH110  # `Path.exists` can raise `PermissionError`, so use `os.path.exists`
 
@@ -28,7 +33,7 @@ from gossip.conf.fields import text_of
 from gossip.conf.loading import BORROWED_DIR, load
 from gossip.conf.settings import DEFAULT_PORT, NodeSettings
 from gossip.conf.variables import FIELDS
-from gossip.core.errors import ConfigurationError
+from gossip.core.errors import ConfigurationError, StartRefused
 from gossip.core.wire.addresses import names_loopback, place
 from gossip.stores.files import create_once, prepare_directory
 from gossip.stores.location import ELSEWHERE_FILE, KEY_FILE, SQLITE_FILE, external_database
@@ -61,6 +66,27 @@ def borrow(node: NodeSettings, theirs: Path) -> NodeSettings:
     return replace(node, data_dir=theirs)
 
 
+def outside_project(node: NodeSettings) -> NodeSettings:
+    """Move a standalone node's new default directory to the user's state directory.
+
+    The settings are returned unchanged if `data/<PORT>` exists, or would be next to a `manage.py`.
+    Raises `ConfigurationError` if the user has no home directory.
+    """
+    return node if node.data_dir_given else replace(node, data_dir=_located(node.data_dir))
+
+
+def _located(default: Path) -> Path:
+    if os.path.exists(default) or os.path.exists(default.parent.parent / "manage.py"):
+        return default
+    # The XDG Base Directory Specification requires programs to ignore a relative path.
+    for state in os.environ.get("XDG_STATE_HOME", ""), os.path.expanduser("~/.local/state"):  # noqa: PTH111  (`Path` raises)
+        if Path(state).is_absolute():
+            return Path(state, "gossipnode", default.name)
+    raise ConfigurationError(
+        "This user has no home directory in which to keep the node's data. Set GOSSIP_DATA_DIR."
+    )
+
+
 def local_peer_ports(node: NodeSettings) -> set[int]:
     """Return the ports of the bootstrap peers whose host is localhost or this node's own host."""
     own_host = place(node.gossip_public_url or node.public_url).host
@@ -84,9 +110,9 @@ def share_in(environ: MutableMapping[str, str]) -> None:
     node = load({name: environ.get(name, "") for name in (*names, *peers)}, Path())
     if node.data_dir_given:
         return
-    theirs = node.data_dir.with_name(str(DEFAULT_PORT))
-    has_own = os.path.exists(node.data_dir) or DEFAULT_PORT in local_peer_ports(node)
-    chosen = node.data_dir if has_own else theirs
+    ours, theirs = _located(node.data_dir), _located(node.data_dir.with_name(str(DEFAULT_PORT)))
+    has_own = os.path.exists(ours) or DEFAULT_PORT in local_peer_ports(node)
+    chosen = ours if has_own else theirs
     # Store the directory in an internal variable. If we set `GOSSIP_DATA_DIR` itself, a later
     # `load_dotenv()` would ignore the user's value for it in `.env`.
     environ[BORROWED_DIR.format(port=node.port)] = str(chosen)
@@ -142,26 +168,39 @@ def warn_of_ignored_port(node: NodeSettings, of_commands: NodeSettings) -> None:
         _warn_once("other_data_dir", node.data_dir, detail)
 
 
+def why_required(node: NodeSettings) -> str | None:
+    """Return an error message if a site with `DEBUG` off has no data directory, or else None."""
+    if not node.embedded or settings.DEBUG or node.data_dir_given or os.path.exists(node.data_dir):
+        return None
+    return (
+        f"DEBUG is off, and the default data directory {node.data_dir} doesn't exist. Set"
+        " GOSSIP_DATA_DIR to a directory that survives deployments. If an earlier deployment has"
+        " the node's data, move its data directory there first."
+    )
+
+
+def require(node: NodeSettings) -> None:
+    """Raise `StartRefused` if a site with `DEBUG` off has no data directory.
+
+    Call this before anything that may create the directory.
+    """
+    if why := why_required(node):
+        raise StartRefused(why)
+
+
 def prepare(node: NodeSettings) -> None:
     """Create the data directory. In development, add a marker file that keeps it out of clusters.
 
-    The marker is added only to a default directory (`data/<PORT>`) that has no data yet. The node
+    The marker is added only to a directory that is inside the project and has no data yet. The node
     must be in the user's own Django project, run alone, and have `DEBUG` on.
 
-    Raises `ConfigurationError` if the directory can't be written.
+    Raises `ConfigurationError` if the directory must not be created, or can't be written.
     """
+    require(node)
     prepare_directory(node.data_dir)
     _warn_if_empty(node)
-    if not (node.embedded and is_empty_default(node)):
-        return
-    if not settings.DEBUG:
-        detail = (
-            f"The node's data is in {node.data_dir}, inside the project, so you will lose it if a"
-            " deployment replaces the project's directory or container. Set GOSSIP_DATA_DIR to a"
-            " directory that persists across deployments."
-        )
-        _warn_once("default_data_dir", node.data_dir, detail)
-    elif node.allows_development:
+    is_development = settings.DEBUG and node.allows_development
+    if is_development and _is_in_project(node) and not _has_store(node.data_dir):
         try:
             create_once(node.data_dir / MARK, _MARK_TEXT)
         except OSError as error:
@@ -248,6 +287,11 @@ def _warn_if_empty(node: NodeSettings) -> None:
         if node.redis_url:
             detail += " A second node needs its own GOSSIP_REDIS_PREFIX."
         warn_of_others(node.data_dir, others, detail)
+
+
+def _is_in_project(node: NodeSettings) -> bool:
+    project = Path(getattr(settings, "BASE_DIR", "")).resolve()
+    return not node.data_dir_given or node.data_dir.resolve().is_relative_to(project)
 
 
 def _is_marked(node: NodeSettings) -> bool:

@@ -1,4 +1,4 @@
-"""Refuses to start a node that would be cut off from its peers or its clients.
+"""Refuses to start a node that would be cut off from its peers, its clients or its data.
 
 Without credentials, a node trusts at most its own machine. A node that expects anybody else would
 report that it is ready, and then reject them all. Every process checks this before it serves, so
@@ -13,7 +13,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from gossip.conf import NodeSettings
+from gossip.conf import NodeSettings, data_dir
 from gossip.core.errors import ConfigurationError, StartRefused
 from gossip.core.members.member import Verdict, read_stored, verdict_of
 from gossip.core.members.record import PeerRecord
@@ -28,7 +28,8 @@ TIMEOUT: Final = 3.0
 
 
 async def check(node: NodeSettings, role: Role) -> None:
-    """Raise `StartRefused` if the node would reject the peers or the clients that it expects."""
+    """Raise `StartRefused` if the node lacks a data directory, or would reject peers or clients."""
+    data_dir.require(node)
     if _admits_only_local_peers(node, role):
         # A site may listen on any address for its visitors, even if it has no peers.
         if not (node.embedded or is_loopback(node.host)):

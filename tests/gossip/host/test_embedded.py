@@ -43,6 +43,7 @@ def peer(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
 
 def serve(typed: str, env: dict[str, str], cwd: Path, *, warm: bool = True) -> BackgroundProcess:
     command = [sys.executable, *typed.split()]
+    env = {"GOSSIP_DATA_DIR": str(cwd / "node")} | env
     return BackgroundProcess(command, env=checkout_environment(**env), cwd=cwd, warm=warm)
 
 

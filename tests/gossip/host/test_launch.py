@@ -13,7 +13,8 @@ APPLICATION = "gossipnode.asgi:application"
 
 
 @pytest.fixture(autouse=True)
-def empty_directory(tmp_path, monkeypatch):
+def empty_project(tmp_path, monkeypatch):
+    (tmp_path / "manage.py").touch()
     monkeypatch.chdir(tmp_path)
     data_dir._warn_once.cache_clear()
 

@@ -164,6 +164,8 @@ def test_rungossip_takes_over_development_node_and_applies_own_settings(
 ) -> None:
     with laptop.shell() as shell, NodeProcess(free_port(), tmp_path / "peer") as peer:
         shell(WRITE.format(1))
+        # Allow the development data to join a cluster.
+        (laptop.data_dir / "development").unlink()
         laptop.settings["GOSSIP_BOOTSTRAP_PEERS"] = peer.url
         with laptop:
             assert holder(laptop) == laptop.pid

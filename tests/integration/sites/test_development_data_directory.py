@@ -87,6 +87,7 @@ def test_site_recovers_after_deleting_development_marker_or_directory(site, tmp_
     key = with_key(tmp_path)
     with NodeProcess(free_port(), tmp_path / "production", settings=key) as production:
         production.client.set("k", "production")
+        site.settings["GOSSIP_DATA_DIR"] = str(site.store)
         site.try_a_value()
         site.deploy(GOSSIP_BOOTSTRAP_PEERS=production.url, **key)
         site.require_token()
@@ -207,20 +208,67 @@ def test_git_ignores_data_directory(site):
     assert run_command([*git, "ls-files", "-o", "--exclude-standard", "data"]).stdout == ""
 
 
-def test_advice_in_error_messages_is_enough_to_complete_first_deployment(site):
+@pytest.mark.parametrize(
+    "line",
+    mostly_full(
+        [
+            "django rungossip --no-web",
+            "django rungossip",
+            "django rungossip --with-redis",
+            "django gossip identity",
+            "uvicorn --port {port} shop.asgi:application",
+            "daphne -p {port} shop.asgi:application",
+        ]
+    ),
+)
+def test_deployed_site_refuses_to_create_default_data_directory(site, line):
     site.deploy()
+    with site.serve(line) as server:
+        server.wait_for("Set GOSSIP_DATA_DIR to a directory that survives deployments")
+        assert server.wait() != 0
+    assert "Traceback" not in server.text
+    assert not site.store.parent.exists()
+
+
+def test_commands_of_deployed_site_work_without_creating_default_data_directory(site):
+    static = "INSTALLED_APPS += ['django.contrib.staticfiles']\nSTATIC_URL, STATIC_ROOT = 's/', "
+    site.add({"settings.py": f"{static}{str(site.directory / 'static')!r}"})
+    site.deploy()
+    for command in "check", "collectstatic", "migrate":
+        code, output = site.python("-m", "django", command)
+        assert code == 0, output
+    for error in site.evaluate(WRITE), site.evaluate("value('k')"):
+        assert re.match("NoEngine: DEBUG is off.*Set GOSSIP_DATA_DIR", error)
+    assert not site.store.parent.exists()
+
+
+def test_deployed_site_uses_existing_default_data_directory(site):
+    site.deploy()
+    site.store.mkdir(parents=True)
+    with site:
+        site.try_a_value()
+
+
+@pytest.mark.parametrize(("path", "is_marked"), [("node", True), ("../node", False)])
+def test_given_data_directory_is_development_data_only_inside_project(tmp_path, path, is_marked):
+    site = Site(tmp_path / "project")
+    site.settings["GOSSIP_DATA_DIR"] = path
+    site.try_a_value()
+    site.deploy(GOSSIP_CLUSTER="production")
+    assert ("created in development" if is_marked else "laptop") in site.evaluate("value('k')")
+
+
+def test_advice_in_error_messages_is_enough_to_complete_first_deployment(site):
+    site.deploy(GOSSIP_DATA_DIR=str(site.store))
     with socket.create_server(("127.0.0.1", site.port)), site.shell() as shell:
         [advice] = re.findall("`manage.py (.*?)`", shell("value('k')"))
-        with site.serve(f"django {advice}") as worker:
-            worker.wait_for("persists across deployments")
+        with site.serve(f"django {advice}"):
             eventually(lambda: shell(WRITE) == "laptop")
         _, error = site.fail_to_start()
         assert "`rungossip --no-web`" in error
-        [site.settings["GOSSIP_DATA_DIR"]] = re.findall("GOSSIP_DATA_DIR=(.*)", error)
         site.settings["PORT"] = str(free_port())
         with site.serve("django rungossip"):
             eventually(lambda: shell(WRITE) == "laptop")
-    assert "persists across deployments" not in error
 
 
 def test_shell_starts_no_development_node_if_cluster_bootstrapping_is_disabled(site):

@@ -72,7 +72,8 @@ class Site:
     def start_with(self, release: str, node: NodeProcess, old: Values, *, days: int) -> None:
         """Import values or tombstones that are `days` old, and start the node."""
         self._prepare(release, node)
-        fill(node, old, age=days * DAY)
+        options = ["--delete"] if release == "present" else []
+        fill(node, old, *options, age=days * DAY)
         self.start(release, node)
 
     def forget_deletes(self, release: str, node: NodeProcess, *keys: str) -> None:

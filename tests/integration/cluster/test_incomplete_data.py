@@ -30,7 +30,7 @@ def mark(node: NodeProcess) -> str | None:
 
 
 def command(node: NodeProcess, directory: Path) -> Script:
-    return Script("", directory, GOSSIP_DATA_DIR=str(node.data_dir))
+    return Script(url(node), directory, GOSSIP_DATA_DIR=str(node.data_dir))
 
 
 def check_copies(node: NodeProcess, directory: Path, key: str, *, by_url: bool) -> None:
@@ -39,7 +39,7 @@ def check_copies(node: NodeProcess, directory: Path, key: str, *, by_url: bool) 
     An export must leave an existing file unchanged, but still save the node's data, including
     `key`, to a new file.
     """
-    script = command(node, directory)
+    script = Script("", directory, GOSSIP_DATA_DIR=str(node.data_dir))
     options, code = (("--url", url(node)), 5) if by_url else ((), 1)
     old, new = directory / "old.jsonl", directory / f"new-{code}.jsonl"
     old.write_text("last night")

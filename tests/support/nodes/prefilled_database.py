@@ -9,7 +9,7 @@ from tests.support.child_process import run_command
 from tests.support.nodes.node_process import NodeProcess
 
 
-def fill(node: NodeProcess, values: Mapping[str, object], *, age: float = 60.0) -> None:
+def fill(node: NodeProcess, values: Mapping[str, object], *options: str, age: float = 60.0) -> None:
     """Import these values as if they were written `age` seconds ago. None is a delete."""
     at = int((time.time() - age) * 1000)
     lines: list[object] = [{"format": "gossipnode-state", "release": 1}]
@@ -21,4 +21,4 @@ def fill(node: NodeProcess, values: Mapping[str, object], *, age: float = 60.0) 
     file.write_text("".join(f"{json.dumps(line)}\n" for line in lines))
     command = [*node.prefix, sys.executable, "manage.py", "gossip", "import", str(file)]
     # A command with a prefix never runs in a fork, so the prefix can select an earlier release.
-    run_command(command, env=node.environment(), warm=True)
+    run_command([*command, *options], env=node.environment(), warm=True)

@@ -16,7 +16,7 @@ responses as stale, and keeps trying.
 
 If the peer with the most entries fails during the download, the node continues with its other
 complete peers. It may then become ready with only their keys. If it has no other complete peer, it
-stays unready until one connects, or until it is restarted and bootstraps a cluster again.
+stays unready until one connects, or until it is restarted with `GOSSIP_FOUND_AFTER` set.
 
 The initial sync uses legacy nodes only if no complete native peer is responsive. The node then
 reads every legacy node that it knows, because each may have keys of its own. If one of them can't

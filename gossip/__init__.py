@@ -44,7 +44,8 @@ def embed(application: "A") -> "A":
         An application of the same kind, for your web server to serve.
 
     Raises:
-        ImproperlyConfigured: If `"gossip"` isn't in `INSTALLED_APPS`.
+        ImproperlyConfigured: If `"gossip"` isn't in `INSTALLED_APPS`, or if a WSGI site with
+            `DEBUG` off needs `GOSSIP_DATA_DIR`.
 
     Examples:
         In your project's `asgi.py`::
@@ -65,6 +66,7 @@ def embed(application: "A") -> "A":
     from gossip.host import wsgi
 
     if wsgi.is_wsgi(application):
+        wsgi.check_data_dir()
         return application
 
     from gossip.host import embedded

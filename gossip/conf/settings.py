@@ -248,7 +248,9 @@ class NodeSettings:
         "GOSSIP_DATA_DIR",
         parsers.path(),
         "The data directory. It contains the node's SQLite database, its key pair"
-        " (`identity.pem`) and a lock file.",
+        " (`identity.pem`) and a lock file. A site with `DEBUG` off doesn't create the default"
+        " directory. Outside a project, a new standalone node uses"
+        " `~/.local/state/gossipnode/<PORT>` instead.",
         default="data/<PORT>",
     )
     cluster: str = variable(

@@ -16,7 +16,6 @@ from gossip.api.responses import json_text
 from gossip.api.scopes import require_right, rights_of
 from gossip.consul.base import QueryView, UnsupportedFeature, integer
 from gossip.consul.blocking import SMALL_BODY_BYTES, Concerns, any_change, require_complete
-from gossip.core.errors import Unsure
 from gossip.formats.consul import is_ambiguous, value_to_store
 from gossip.services import Absent, All, AtVersion, Change, ChangeKind, Condition, Entry, Present
 
@@ -100,7 +99,6 @@ class KvView(QueryView):
             # The keys are deleted in batches, and an error describes only the last of them.
             self.inconclusive_errors = (
                 services.WriteRefused,
-                services.WriteUnconfirmed,
                 services.Unavailable,
                 services.NoEngine,
             )
@@ -216,9 +214,9 @@ async def _current(key: str) -> Entry | None:
     """Return a key's entry. Raise if the node can't tell, because a guess could change its type."""
     try:
         return await services.aget(key)
-    except Unsure as error:
+    except services.Unavailable as error:
         # A corrupt key has no type left to keep, and writing it again is how it is repaired.
-        if error.reason != "damaged":
+        if getattr(error, "reason", "") != "damaged":
             raise
         return None
 

@@ -15,8 +15,11 @@ from threading import Event, Thread
 from typing import Final
 
 from asgiref.sync import ThreadSensitiveContext, iscoroutinefunction
+from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
 
 from gossip import background, signals
+from gossip.conf import data_dir
 from gossip.runtime import registry
 from gossip.utils.log import get_logger
 from gossip.utils.process_detection import can_have_threads, is_tested
@@ -28,6 +31,14 @@ This is less than the four seconds that Celery allows for a new process to start
 """
 
 _log = get_logger()
+
+
+def check_data_dir() -> None:
+    """Raise `ImproperlyConfigured` if the site can't have a node until it sets a data directory."""
+    node = settings.GOSSIP
+    # With Redis, this process can reach its node without having a data directory.
+    if not (is_tested() or node.redis_url) and (why := data_dir.why_required(node)):
+        raise ImproperlyConfigured(why)
 
 
 def is_wsgi(application: object) -> bool:

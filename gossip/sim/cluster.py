@@ -6,6 +6,7 @@ events.
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
+from math import inf
 from typing import Any
 
 from gossip.core.config import Config
@@ -267,7 +268,8 @@ class Cluster:
                 break
             self.run(0.1)
         history = self.world.history
-        if findings := judge(history, found_after=config.found_after, quota=config.max_state_bytes):
+        found_after = config.found_after if config.found_after_is_set else inf
+        if findings := judge(history, found_after=found_after, quota=config.max_state_bytes):
             first = {finding.kind: finding for finding in reversed(findings)}
             lines = [str(finding) for finding in findings if first[finding.kind] is finding]
             lines += history.about(findings[0].key)

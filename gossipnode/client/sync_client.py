@@ -283,8 +283,8 @@ class Client:
     def entries(self, prefix: str = "") -> Iterator[Entry]:
         """Iterate over the keys that start with a prefix, in sorted order.
 
-        The client fetches 500 keys at a time as you iterate. The listing isn't a snapshot, even if
-        it has fewer than 500 keys, and can include writes that happened after you started.
+        The client fetches 500 keys at a time as you iterate. Each of those pages is from one
+        moment, so a longer listing can include writes that happened after you started.
 
         Args:
             prefix: List only keys that start with this string. By default, all keys are listed.
@@ -594,7 +594,7 @@ class Client:
     def tag(self, name: str, value: str, *, ttl: float | None = None) -> None:
         """Set a tag on the node at the first URL, so that others can find it with `members`.
 
-        Tags aren't stored on disk, so the tag disappears when the node restarts. It overrides a tag
+        The node saves the tag in its database, so the tag survives a restart. It overrides a tag
         of the same name in the node's `GOSSIP_TAGS` setting. The node publishes changes to its tags
         at most once a second.
 

@@ -51,7 +51,8 @@ def judge(
     The history must end with reads of all keys on all running nodes, after the faults and the
     writes have ended and the nodes have had time to converge.
 
-    `found_after` and `quota` are the nodes' settings `found_after` and `max_state_bytes`. `slack`
+    `found_after` and `quota` are the nodes' settings `found_after` and `max_state_bytes`. Pass
+    `inf` as `found_after` if the nodes leave it at its default, and so keep waiting. `slack`
     is the tolerance, in seconds, for comparing times. It is needed because nodes treat clocks that
     are within a second of each other as equal.
     """

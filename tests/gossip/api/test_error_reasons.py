@@ -147,16 +147,23 @@ async def test_delete_of_missing_key_has_unknown_effect_if_worker_is_lost_after_
     assert (response.status_code, response.json()["effect"]) == (404, "unknown")
 
 
-@pytest.mark.parametrize("error", [WriteRefused("journal"), WriteUnconfirmed(1)])
+async def test_unconfirmed_recursive_delete_has_applied_effect(
+    client: httpx.AsyncClient, fake: FakeNode
+) -> None:
+    fake.hold(Entry("a/1", 1, b"1"))
+    fake.refusal = WriteUnconfirmed(1)
+    assert (await client.delete("/v1/kv/a/?recurse")).json()["effect"] == "applied"
+
+
 async def test_recursive_delete_that_fails_halfway_has_unknown_effect(
-    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch, error: Exception
+    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fake.hold(*(Entry(f"a/{number}", 1, b"1") for number in range(STEP + 1)))
     batch = fake.batch
 
     async def fail_next_batch(*arguments: Any) -> Any:
         written = await batch(*arguments)
-        fake.refusal = error
+        fake.refusal = WriteRefused("journal")
         return written
 
     monkeypatch.setattr(fake, "batch", fail_next_batch)

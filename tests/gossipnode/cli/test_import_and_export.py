@@ -467,7 +467,7 @@ def test_delete_prefix_reports_deletes_that_reached_too_few_replicas(run: Run) -
     with failing_node((200, listed), (504, late)) as (address, bodies):
         done = run("delete", "--prefix", "a", "--copies", "2", "--url", address)
     assert (done.code, len(bodies)) == (ExitCode.UNCONFIRMED, 1)
-    assert "deleted 1 of them without confirmation from enough other nodes." in done.errors
+    assert "deleted 1 key, but too few nodes confirmed it" in done.errors
 
 
 def test_local_import_rejects_copies_option(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -230,6 +230,14 @@ def test_deployed_site_refuses_to_create_default_data_directory(site, line):
     assert not site.store.parent.exists()
 
 
+@pytest.mark.parametrize(("redis", "is_refused"), [("", True), ("unix:///no/redis.sock", False)])
+def test_deployed_wsgi_site_needs_data_directory_unless_redis_is_set(site, redis, is_refused):
+    site.deploy(GOSSIP_REDIS_URL=redis)
+    code = "import gossip, django.core.wsgi as w; gossip.embed(w.get_wsgi_application())"
+    status, output = site.python("-c", code)
+    assert (status != 0, "Set GOSSIP_DATA_DIR" in output) == (is_refused, is_refused), output
+
+
 def test_commands_of_deployed_site_work_without_creating_default_data_directory(site):
     static = "INSTALLED_APPS += ['django.contrib.staticfiles']\nSTATIC_URL, STATIC_ROOT = 's/', "
     site.add({"settings.py": f"{static}{str(site.directory / 'static')!r}"})

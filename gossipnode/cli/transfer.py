@@ -46,7 +46,7 @@ from gossipnode.client import (
 )
 from gossipnode.client.address import DEFAULT, URL
 from gossipnode.client.batches import Checked, Export, check
-from gossipnode.client.endpoints import json_text
+from gossipnode.client.endpoints import json_text, page
 from gossipnode.client.errors import as_sentence, with_hint
 
 FEW: Final = 100
@@ -288,6 +288,8 @@ def _with_existing(client: Client, plan: ImportPlan) -> Iterator[tuple[Entry, En
 
 def _compare_values(client: Client, plan: ImportPlan) -> None:
     """Record in the plan which of its keys have a value at the node."""
+    if not plan.options.overwrite:
+        _require_current(client, plan)
     if len(plan.spool) <= FEW:
         for entry in plan.spool:
             _compare_value(client, plan, entry.key)
@@ -297,6 +299,19 @@ def _compare_values(client: Client, plan: ImportPlan) -> None:
     for key in Progress("compared").through(takewhile(lambda key: key <= last, listed)):
         if plan.spool.get(key) is not None:
             plan.note_value(key)
+
+
+def _require_current(client: Client, plan: ImportPlan) -> None:
+    """Raise `GossipError` if the cluster may have values that this node hasn't received."""
+    first, _ = plan.spool.span()
+    stale = client._call(page(first, limit=1)).stale  # noqa: SLF001  # only this command needs the header
+    # `partial` means that some keys are corrupt, and the import handles those one by one.
+    if stale and stale != "partial":
+        raise GossipError(
+            "Can't check which keys already exist, because the node's data may be out of date"
+            f" (Gossip-Stale: {stale}). Run `gossipnode health` to see why, or use --overwrite to"
+            " replace existing values."
+        )
 
 
 def _compare_value(client: Client, plan: ImportPlan, key: str) -> None:

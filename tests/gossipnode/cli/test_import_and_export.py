@@ -244,6 +244,27 @@ def test_merge_of_deletes_that_cannot_be_checked_requires_delete_option(run, sta
         assert ("would delete keys" in done.errors) == (not options)
 
 
+def listed(**entries):
+    return 200, {"success": True, "state": {"data": entries}}
+
+
+def test_new_writes_to_stale_node_require_overwrite_option(run):
+    file = saved({"a": 1})
+    written = 200, {"success": True, "results": [{"key": "a", "version": 5}]}
+    with failing_node(listed(), written, stale="minority") as (address, bodies):
+        refused = run("import", file, "--url", address)
+        assert (refused.code, bodies) == (ExitCode.FAILED, [])
+        assert "Gossip-Stale: minority" in refused.errors
+        assert run("import", file, "--overwrite", "--url", address).code == 0
+
+
+@pytest.mark.parametrize("line", ["PORT=3002", "GOSSIP_DATA_DIR=local"])
+def test_node_selected_only_in_dotenv_is_usage_error(run, line):
+    Path(".env").write_text(line)
+    done = run("import", saved({"a": 1}))
+    assert (done.code, ".env sets" in done.errors) == (ExitCode.USAGE, True)
+
+
 def test_repeated_merge_sends_entries_again_to_confirm_copies(run):
     entry = {"key": "a", "value": 1, "version": 5, "timestamp": 5}
     late = 504, {"success": False, "message": "made", "copies": 1}
@@ -311,7 +332,7 @@ def test_import_skips_key_written_concurrently_or_owned_by_another_node(
     message = f"{key!r} belongs to the node whose id is in it" if status == 403 else "no"
     refused = status, {"success": False, "message": message, "key": key}
     taken = 200, {"success": True, "results": [{"key": "b", "version": 5}]}
-    with failing_node(*absent, refused, taken) as (address, bodies):
+    with failing_node(listed(), *absent, refused, taken) as (address, bodies):
         done = run("import", saved({key: 1, "b": 2}), "--url", address)
     assert done.code == 0
     assert "wrote 1 key from" in done.errors
@@ -462,9 +483,8 @@ def test_all_write_commands_support_copies_option(
 
 
 def test_delete_prefix_reports_deletes_that_reached_too_few_replicas(run: Run) -> None:
-    listed = {"success": True, "state": {"data": {"a": {"value": 1, "version": 1}}}}
     late = {"success": False, "message": "The write is made", "copies": 1}
-    with failing_node((200, listed), (504, late)) as (address, bodies):
+    with failing_node(listed(a={"value": 1, "version": 1}), (504, late)) as (address, bodies):
         done = run("delete", "--prefix", "a", "--copies", "2", "--url", address)
     assert (done.code, len(bodies)) == (ExitCode.UNCONFIRMED, 1)
     assert "deleted 1 key, but too few nodes confirmed it" in done.errors

@@ -70,6 +70,7 @@ def outside_project(node: NodeSettings) -> NodeSettings:
     """Move a standalone node's new default directory to the user's state directory.
 
     The settings are returned unchanged if `data/<PORT>` exists, or would be next to a `manage.py`.
+    They are also unchanged if `data` is a mount point or a link, which was set up to keep the data.
     Raises `ConfigurationError` if the user has no home directory.
     """
     return node if node.data_dir_given else replace(node, data_dir=_located(node.data_dir))
@@ -78,10 +79,14 @@ def outside_project(node: NodeSettings) -> NodeSettings:
 def _located(default: Path) -> Path:
     if os.path.exists(default) or os.path.exists(default.parent.parent / "manage.py"):
         return default
+    is_volume = os.path.ismount(default.parent) or os.path.islink(default.parent)  # noqa: PTH114
     # The XDG Base Directory Specification requires programs to ignore a relative path.
     for state in os.environ.get("XDG_STATE_HOME", ""), os.path.expanduser("~/.local/state"):  # noqa: PTH111  (`Path` raises)
         if Path(state).is_absolute():
-            return Path(state, "gossipnode", default.name)
+            moved = Path(state, "gossipnode", default.name)
+            return default if is_volume and not os.path.exists(moved) else moved
+    if is_volume:
+        return default
     raise ConfigurationError(
         "This user has no home directory in which to keep the node's data. Set GOSSIP_DATA_DIR."
     )
@@ -290,8 +295,10 @@ def _warn_if_empty(node: NodeSettings) -> None:
 
 
 def _is_in_project(node: NodeSettings) -> bool:
-    project = Path(getattr(settings, "BASE_DIR", "")).resolve()
-    return not node.data_dir_given or node.data_dir.resolve().is_relative_to(project)
+    if not node.data_dir_given:
+        return True
+    project = getattr(settings, "BASE_DIR", None)
+    return project is not None and node.data_dir.resolve().is_relative_to(Path(project).resolve())
 
 
 def _is_marked(node: NodeSettings) -> bool:

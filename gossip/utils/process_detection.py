@@ -46,14 +46,15 @@ def _is_runner() -> bool:
     Checking for a call of `setup_test_environment` isn't enough. Django's runner and pytest-django
     import the project before that call, and the others never make it.
     """
-    if sys.argv[0].endswith(_TEST_PROGRAMS):
+    program = "".join(sys.argv[:1])  # An embedded interpreter may have no arguments.
+    if program.endswith(_TEST_PROGRAMS):
         return True
     # Other programs can run pytest too, such as an IDE or the workers of pytest-xdist.
     if "pytest_django" in sys.modules or "gossip.testing_plugin" in sys.modules:
         # Require both the plugin and `PYTEST_VERSION`, which pytest sets while it runs. The
         # variable alone isn't enough, because processes that a test starts inherit it.
         return "PYTEST_VERSION" in os.environ
-    return sys.argv[1:2] == ["test"] and sys.argv[0].endswith(_DJANGO_PROGRAMS)
+    return sys.argv[1:2] == ["test"] and program.endswith(_DJANGO_PROGRAMS)
 
 
 _IS_RUNNER: Final = _is_runner()

@@ -38,6 +38,14 @@ def test_only_new_default_directory_outside_project_is_moved(
     assert outside_project(load(variables, tmp_path)).data_dir == tmp_path / expected
 
 
+def test_linked_data_directory_is_used_unless_node_has_its_data_elsewhere(tmp_path):
+    (tmp_path / "volume").mkdir()
+    (tmp_path / "data").symlink_to("volume")
+    assert outside_project(load({}, tmp_path)).data_dir.resolve() == tmp_path / "volume/3001"
+    (used := tmp_path / "state/gossipnode/3001").mkdir(parents=True)
+    assert outside_project(load({}, tmp_path)).data_dir == used
+
+
 @pytest.mark.parametrize("state", ["", "relative"])
 def test_invalid_xdg_state_home_is_ignored(tmp_path, monkeypatch, state):
     monkeypatch.setenv("XDG_STATE_HOME", state)

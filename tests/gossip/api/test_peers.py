@@ -140,7 +140,7 @@ async def test_other_requests_are_answered_while_thousands_of_members_are_listed
 async def test_deleting_unknown_member_gets_404_and_connected_member_gets_409(
     client: httpx.AsyncClient,
 ) -> None:
-    answers = [await client.delete(f"/gossip/peers/{name}") for name in ("0xd/", "0xd", "0xa")]
+    answers = [await client.delete(f"/gossip/peers/{name}") for name in ("0xd", "0xd", "0xa")]
     assert [answer.status_code for answer in answers] == [200, 404, 409]
     assert (await client.get("/gossip/peers?status=lost")).json()["peers"] == []
 

@@ -17,5 +17,6 @@ COMPUTED = {"entry", "data", "floor", "json", "owner", "quota"}
 def test_every_input_rejection_reason_has_display_label() -> None:
     sources = "\n".join(path.read_text() for path in sorted(CORE.rglob("*.py")))
     counted = set(COUNTED.findall(sources)) | COMPUTED
-    assert counted - REFUSED.keys() == set()
+    # Only a client's value is refused as inexact, and the page counts input from peers.
+    assert counted - REFUSED.keys() == {"value-inexact"}
     assert REFUSED.keys() - counted - {"value-json", "value-size", "depth"} == set()

@@ -41,7 +41,8 @@ def member(url, verdict=Verdict.ALIVE):
 
 async def refusal(environ, role=Role.SERVER, **changes):
     try:
-        await cut_off.check(replace(load(environ, Path("/")), **changes), role)
+        node = load({"GOSSIP_DATA_DIR": "data"} | environ, Path("/"))
+        await cut_off.check(replace(node, **changes), role)
     except StartRefused as error:
         return str(error)
     return ""

@@ -109,8 +109,9 @@ def test_json_fast_paths_give_same_output_and_errors_as_slow_path(
 def test_everyday_values_are_not_traversed_in_python(monkeypatch, value):
     text = f'{{"b":{value},"a":1}}'.encode()
     expected = rfc8785.dumps(canonical_json.parse(text))
-    monkeypatch.delattr(canonical_json, "parse")
-    assert canonical_json.canonical(canonical_json.normalise(text, LIMITS)) == expected
+    monkeypatch.delattr(canonical_json, "_with_numbers")
+    for keep in canonical_json.normalise, canonical_json.exact:
+        assert canonical_json.canonical(keep(text, LIMITS)) == expected
 
 
 def entries(rng: Random, count: int) -> Iterator[Entry]:

@@ -41,12 +41,13 @@ class SavedTags:
     async def change(self, change: TagRequested) -> None:
         """Commit a change and apply it. Raises `WriteRefused` or `WriteUnanswered`."""
         self._check(change)
-        if self._is_renewal(change):
+        if is_renewal := self._is_renewal(change):
             # Apply a renewal even if its commit is slow or fails. Otherwise, an outage of the
             # database would unregister every healthy service.
             self._table = self._with(change)
             self._apply(change)
-        if self._turn.locked() and self._journal.error is not None:
+        # Don't let a renewal wait for a failing database, which would delay the caller's next one.
+        if (is_renewal or self._turn.locked()) and self._journal.error is not None:
             raise WriteRefused("journal", without_explanation(self._journal.error))
         await self._turn.acquire()
         try:

@@ -124,6 +124,15 @@ async def test_renewal_extends_lifetime_although_commit_fails(driver, node):
     assert node.events == [renewal, renewal]
 
 
+async def test_renewal_does_not_wait_for_failing_database(driver, node):
+    renewal = TagRequested("role", "web", 3_600_000)
+    await driver.tag(renewal)
+    driver.journal.error = "database is locked"
+    with pytest.raises(WriteRefused, match="locked"):
+        await driver.tag(renewal)
+    assert node.events == [renewal, renewal]
+
+
 async def test_committed_tag_is_applied_after_caller_is_cancelled(driver, node):
     task, _, finish = await committing(driver, ROLE)
     await cancel(task)

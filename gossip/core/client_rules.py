@@ -112,7 +112,7 @@ def plan_delete(
     """Return the write that deletes a key, or None if there is nothing to write.
 
     `found` is what reading the key returned or raised. If it is an `Unsure` exception, this raises
-    it again, unless the key is corrupt.
+    it again, unless the key is corrupt or may not have fit into the quota.
 
     If the key has no value, a conditional delete writes nothing, and any other delete has
     `skip_absent` set. The client is told that the key wasn't found, but the tombstone still removes
@@ -120,7 +120,8 @@ def plan_delete(
     """
     if isinstance(found, Unsure):
         # Allow deleting a corrupt key. If no peer has a copy, that is the only way to remove it.
-        if found.reason != "damaged":
+        # Also allow deleting a key that didn't fit, because deletes are how a full node recovers.
+        if found.reason != "damaged" and str(found) != QUOTA_TOO_SMALL:
             raise found
     elif found is None or not found.lasts(wall):
         return KeyWrite.delete(key) if only_if is None else None

@@ -187,7 +187,7 @@ REASONS = (
         "The storage quota is full or nearly full",
         "The data uses at least 80% of the quota, GOSSIP_MAX_STATE_BYTES. At 100%, writes that add"
         " data fail with HTTP 507, but reads and deletes continue to work. At 150%, this node also"
-        " rejects updates from its peers.",
+        " rejects updates from its peers, and reading a key that it lacks fails with HTTP 503.",
         "Delete keys that you no longer need, or raise GOSSIP_MAX_STATE_BYTES on all nodes.",
     ),
     Explanation(

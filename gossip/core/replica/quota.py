@@ -202,6 +202,8 @@ class Quota:
         usage = f"The data uses {self.used:.0%} of GOSSIP_MAX_STATE_BYTES ({self.limit:,} bytes)"
         remedy = "Delete keys that you no longer need, or raise that setting on all nodes."
         if self.has_shortfall:
+            if self.used < 1:
+                remedy = "There is room now, so check that the node is connected to a peer."
             yield Problem.QUOTA.report(
                 f"{usage}, and this node is missing updates from peers that didn't fit. {remedy}",
                 for_readiness=f"{used}; this node lacks entries of peers that did not fit",

@@ -58,8 +58,12 @@ def test_node_that_rejected_keys_for_its_quota_reports_no_absence_but_allows_lis
     client_rules.check_absence_is_certain(full, None)
 
 
-@pytest.mark.parametrize("found", [LIVE, Unsure("damaged", "")], ids=["live", "damaged"])
-def test_delete_of_live_or_damaged_key_keeps_condition(found):
+@pytest.mark.parametrize(
+    "found",
+    [LIVE, Unsure("damaged", ""), Unsure("behind", client_rules.QUOTA_TOO_SMALL)],
+    ids=["live", "damaged", "rejected"],
+)
+def test_delete_of_live_damaged_or_rejected_key_keeps_condition(found):
     assert plan_delete("k", AtVersion(1), found, NOW) == KeyWrite("k", None, AtVersion(1))
 
 

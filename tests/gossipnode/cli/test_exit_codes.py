@@ -38,7 +38,7 @@ def test_client_errors_map_to_exit_codes(error: type[ClientError], code: int) ->
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("command", "code"), [("set k 1", 7), ("delete k", 7), ("send orders 1", 7), ("get k", 5)]
+    ("command", "code"), [("set k v", 7), ("delete k", 7), ("send orders v", 7), ("get k", 5)]
 )
 def test_gateway_503_reports_that_write_may_have_taken_effect(command, code, capfd):
     with serving() as gateway:

@@ -226,7 +226,7 @@ with Client(sys.argv[1]) as node, node.listen("t") as heard:
     node.set("k/a", 1, if_absent=True)
     changes = node.watch("k/", current=True)
     assert next(changes).value == 1
-    node.batch([Write("k/b", 2**60), Write("k/a", delete=True)])
+    node.batch([Write("k/b", 10**18), Write("k/a", delete=True)])
     assert {next(changes).key for _ in range(2)} == {"k/a", "k/b"}
     assert node.wait("k/b", within=5) == node.get("k/b") == next(node.entries("k/"))
     node.tag("role", "x")

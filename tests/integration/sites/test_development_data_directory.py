@@ -143,6 +143,8 @@ def test_development_server_creates_data_directory_per_port_and_warns_if_another
     site.evaluate(WRITE)
     site.store.rename(site.store.with_name("8000"))
     joins = {"GOSSIP_BOOTSTRAP_PEERS": site.url}
+    # Under uvicorn or Daphne, a site doesn't trust local peers or readers.
+    site.settings |= {"GOSSIP_ADMISSION": "off", "GOSSIP_READ_ACCESS": "open"}
     with site.serve(line) as server:
         eventually(site.client.is_ready)
         with NodeProcess(free_port(), tmp_path / "second", settings=joins) as second:

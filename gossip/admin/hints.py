@@ -4,9 +4,9 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from gossip import services
-from gossip.dashboard.texts import with_code
 from gossip.utils.escaping import in_line
 from gossip.utils.http_errors import hint_for
+from gossip.utils.markup import code_spans
 
 
 def hint(error: Exception) -> SafeString:
@@ -21,7 +21,7 @@ def hint(error: Exception) -> SafeString:
             reason = "unanswered"
         case _:
             reason = getattr(error, "reason", "unavailable")
-    return with_code(hint_for(reason, str(error)))
+    return code_spans(hint_for(reason, str(error)))
 
 
 def explain(error: Exception, prefix: str = "") -> SafeString:

@@ -22,7 +22,7 @@ from gossip.core.health import Problem
 from gossip.core.stats import MemberView
 from gossip.dashboard import summaries
 from gossip.dashboard.rows import display_name, moment, with_this_node
-from gossip.dashboard.texts import with_code
+from gossip.utils.markup import code_spans
 
 NO_NODE: Final = (services.NoEngine, services.Unavailable)
 """The exceptions that mean that no node is running, or that its worker doesn't respond."""
@@ -74,7 +74,7 @@ def warn_about_health(request: HttpRequest) -> None:
         health = services.health()
         head = headline(health)
     except NO_NODE as error:
-        messages.warning(request, with_code(f"{error}."))
+        messages.warning(request, code_spans(f"{error}."))
         return
     if health.status == "healthy" or not (head.tone == "warn" or settings.GOSSIP.bootstrap_peers):
         return
@@ -180,7 +180,7 @@ class GossipAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generic at
     ) -> TemplateResponse:
         """Return a 503 page that shows `error`. The caller must check the user's permission."""
         title = str(self.opts.verbose_name_plural).capitalize()
-        texts = {"message": with_code(str(error).removesuffix(".")), "hint": hint(error)}
+        texts = {"message": code_spans(str(error).removesuffix(".")), "hint": hint(error)}
         response = self.page(request, "no_node", 503, title=title, **texts, **context)
         add_never_cache_headers(response)
         return response

@@ -1,23 +1,14 @@
 """The status page's texts: health problems as HTML, and labels for stale or rejected input."""
 
-import re
-
-from django.utils.html import escape
-from django.utils.safestring import SafeString
-
 from gossip.utils import health_advice
 from gossip.utils.health_advice import Explanation
-
-
-def with_code(text: str) -> SafeString:
-    """Escape the text as HTML, and wrap anything between backticks in a `<code>` element."""
-    return SafeString(re.sub(r"`([^`]+)`", r"<code>\1</code>", escape(text)))
+from gossip.utils.markup import code_spans
 
 
 def _as_html(explanation: Explanation) -> Explanation:
     if "`" not in explanation.advice:
         return explanation
-    return explanation._replace(advice=with_code(explanation.advice))
+    return explanation._replace(advice=code_spans(explanation.advice))
 
 
 REASONS = tuple(map(_as_html, health_advice.REASONS))

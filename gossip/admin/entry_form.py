@@ -104,6 +104,11 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         self.initial["seen"] = row.version if self._has_value else 0
         if row.value is not None:
             self.initial["value"], self.initial["as_text"] = for_editing(row.value)
+        if row.pk:
+            # After Back or a reload, a browser would restore the typed text but not the version in
+            # `seen`, so saving would overwrite a value that the user has never seen.
+            for field in self.fields.values():
+                field.widget.attrs["autocomplete"] = "off"
 
     @property
     def changed_data(self) -> list[str]:

@@ -7,6 +7,7 @@ from tests.support.clients.admin_browser import SUPERUSER
 from tests.support.clients.chromium import PHONE, Visit, logged_in
 from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
@@ -79,3 +80,17 @@ def test_history_does_not_split_words_on_phone(page, node):
         return range.getClientRects().length;
     }"""
     assert page.get_by_role("cell", name="Deleted.").evaluate(count_lines) == 1
+
+
+def test_back_button_does_not_pair_old_text_with_new_version(page, node):
+    node.client.set("revisited", "old")
+    page.goto(f"{page.url}revisited/change/")
+    page.fill("#id_value", '"mine"')
+    with page.expect_navigation():
+        page.click(".historylink")
+    node.client.set("revisited", "theirs")
+    eventually(lambda: "theirs" in page.request.get(page.url.replace("history", "change")).text())
+    page.go_back()
+    with page.expect_navigation():
+        page.click("[name=_save]")
+    assert node.client.data()["revisited"] == "theirs"

@@ -189,7 +189,8 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
 
     def _is_already_stored(self, current: Entry | None, value: bytes) -> bool:
         """Return True if the form should report that the entry is already saved with this value."""
-        if current is None or current.raw != value:
+        # Without a worker, `current` comes from the database, and may be out of date.
+        if current is None or current.raw != value or services.stale_for():
             return False
         if current.expires_at is not None and self._remaining_ttl() is None:
             # The user wants a permanent entry, but the current one will expire.

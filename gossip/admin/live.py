@@ -6,7 +6,6 @@ from functools import wraps
 from http import HTTPStatus
 from typing import Any, Final
 
-import msgspec
 from django.conf import settings
 from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
@@ -31,25 +30,24 @@ NO_NODE: Final = (services.NoEngine, services.Unavailable)
 def all_members() -> list[MemberView]:
     """Return this node, followed by the other members, including those that left recently.
 
-    This node is listed as suspected while its worker doesn't respond.
+    Raises:
+        Unavailable: The worker doesn't respond, so the cached statuses may be out of date.
     """
     now = services.overview()
-    found = with_this_node(now.me, services.members("all"))
     if Problem.WORKER in now.problems:
-        since = now.me.last_seen - round(services.stale_for() * 1000)
-        found[0] = msgspec.structs.replace(found[0], status="suspected", silent_since=since)
-    # "absent" selects members that left and have since been dropped from the member list. Skip them
-    # if the worker is down, because this process has a cached copy only of the member list.
-    with suppress(services.Unavailable):
-        found += services.members("absent")
-    return found
+        raise services.Unavailable(now.problems[Problem.WORKER])
+    # "absent" selects members that left and have since been dropped from the member list.
+    return with_this_node(now.me, services.members("all") + services.members("absent"))
 
 
 def member_names() -> dict[str, str]:
     """Return the display name of each member by node ID, or an empty dict if no node is running."""
+    views = []
     with suppress(*NO_NODE):
-        return {view.node_id: display_name(view.record) for view in all_members()}
-    return {}
+        views += with_this_node(services.overview().me, services.members("all"))
+        # Unlike the calls above, this one has no cached result while the worker is down.
+        views += services.members("absent")
+    return {view.node_id: display_name(view.record) for view in views}
 
 
 def headline(health: services.Health) -> summaries.Headline:

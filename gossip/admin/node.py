@@ -93,8 +93,9 @@ def _health(health: services.Health) -> Iterator[tuple[str, str]]:
 
 def _cluster(now: Overview) -> dict[str, str]:
     last_round = now.stats.last_gossip_time
+    members = "unknown" if Problem.WORKER in now.problems else summaries.by_status(now.by_status)
     return {
-        "Other members": summaries.by_status(now.by_status) or "none",
+        "Other members": members or "none",
         "Last gossip round": rows.ago(now.me.last_seen - last_round) if last_round else "none yet",
         "Entries": f"{now.live:,}, {facts.completeness(now)}",
         "Quota": "{size} of {limit} ({percent} %)".format_map(facts.quota(now)),

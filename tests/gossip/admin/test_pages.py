@@ -82,13 +82,13 @@ def test_member_list_shows_problems_first_and_offers_forget_only_for_disconnecte
     assert [it["Member"] for it in by_name] == ["z", "me", "b", "a"]
 
 
-def test_member_list_shows_node_without_worker_as_suspected(client: Client, fake: FakeNode) -> None:
+def test_member_pages_show_no_cached_status_without_worker(client: Client, fake: FakeNode) -> None:
+    fake.know("0xa")
     fake.set_overview(reasons=("worker: no answer",))
-    fake.stale_for = 20.0
-    [row] = table(client.get(MEMBERS).text)
-    assert row["Status"] == "suspected"
-    assert row["Last seen"] == "20 s ago"
-    assert "this node</td>" not in client.get(f"{MEMBERS}?only=active").text
+    for path in MEMBERS, f"{MEMBERS}0xa/change/", FORGET:
+        response = client.get(path)
+        assert response.status_code == 503
+        assert "no answer" in response.text
 
 
 def test_member_list_sorts_versions_by_number(client: Client, fake: FakeNode) -> None:

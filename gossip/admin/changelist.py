@@ -21,7 +21,7 @@ import time
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from functools import cache
-from itertools import islice
+from itertools import islice, takewhile
 from typing import Any, Final
 
 from django.contrib import admin
@@ -143,22 +143,24 @@ def first_keys(
     *,
     descending: bool,
     live: bool = False,
+    before: str = "",
 ) -> list[str]:
     """Return up to `limit` keys that start with one of `prefixes` and sort after `after`.
 
     `prefixes` must be sorted. If `rows` isn't None, only keys from that queryset are returned. Pass
-    `live=True` if that queryset excludes deleted and expired keys.
+    `live=True` if that queryset excludes deleted and expired keys. If `before` isn't empty, the
+    keys also sort before it.
     """
     found: list[str] = []
     for prefix in reversed(prefixes) if descending else prefixes:
         keys, left = None, limit - len(found)
-        column, chosen = "key", _within(EntryRow.objects.all(), "key", prefix, after)
+        column, chosen = "key", _within(EntryRow.objects.all(), "key", prefix, after, before)
         if live and rows is not None and chosen[MAX_ROWS:].exists():
-            keys = _first_live_keys(rows, prefix, after, left, descending=descending)
+            keys = _first_live_keys(rows, prefix, after, before, left, descending=descending)
         if keys is None:
             if rows is not None:
                 column = "unindexed" if chosen[FEW:].exists() else "key"
-                chosen = _within(rows.alias(unindexed=_UNINDEXED), column, prefix, after)
+                chosen = _within(rows.alias(unindexed=_UNINDEXED), column, prefix, after, before)
             ordered = chosen.order_by(f"-{column}" if descending else column)
             keys = list(ordered.values_list("key", flat=True)[:left])
         found += keys
@@ -168,7 +170,7 @@ def first_keys(
 
 
 def _first_live_keys(
-    rows: QuerySet[EntryRow], prefix: str, after: str, limit: int, *, descending: bool
+    rows: QuerySet[EntryRow], prefix: str, after: str, before: str, limit: int, *, descending: bool
 ) -> list[str] | None:
     """Return the first `limit` keys of the node's listing that are also in `rows`.
 
@@ -181,6 +183,7 @@ def _first_live_keys(
         if not node.ready or node.stale == Mark.WORKER:
             return None
         keys: Iterator[str] = (entry.key for entry in services.entries(prefix=prefix, after=after))
+        keys = takewhile(lambda key: not before or key < before, keys)
         if descending:
             # The node lists keys only in ascending order, so read them all first.
             ascending = list(islice(keys, FEW + 1))
@@ -198,11 +201,13 @@ def _first_live_keys(
     return found[:limit]
 
 
-def _within(rows: QuerySet[EntryRow], column: str, prefix: str, after: str) -> QuerySet[EntryRow]:
+def _within(
+    rows: QuerySet[EntryRow], column: str, prefix: str, after: str, before: str
+) -> QuerySet[EntryRow]:
     # Both `after` and `prefix` are lower bounds, but filter only by the greater one. Given both,
     # SQLite may start its scan at the smaller one.
     bounds = {"gt": after} if after >= prefix else {"gte": prefix}
-    if (end := prefix_end(prefix)) is not None:
+    if end := min(filter(None, (prefix_end(prefix), before)), default=""):
         bounds["lt"] = end
     return rows.filter(**{f"{column}__{lookup}": text for lookup, text in bounds.items()})
 
@@ -294,15 +299,21 @@ class WriterFilter(_ChoiceFilter):
 class AfterKeyFilter(admin.SimpleListFilter):
     """Shows in the sidebar that the list starts after a given key, with a link to the beginning.
 
-    This class filters nothing. `EntryList` applies the `key__gt` parameter.
+    This class filters nothing. `EntryList` applies its parameter.
     """
 
-    title, parameter_name = "position", "key__gt"
+    title, parameter_name, label = "position", "key__gt", "After"
 
     def lookups(self, _request: HttpRequest, _model_admin: Any) -> list[tuple[str, str]]:
-        """Return a single choice that shows the `key__gt` value, or none if it is unset."""
-        return [(key, f"After {key}")] if (key := self.value()) else []
+        """Return a single choice that shows the key, or none if the parameter is unset."""
+        return [(key, f"{self.label} {key}")] if (key := self.value()) else []
 
     def queryset(self, _request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any]:
         """Return the rows unchanged."""
         return queryset
+
+
+class BeforeKeyFilter(AfterKeyFilter):
+    """Shows the position of a list that continues in descending order."""
+
+    parameter_name, label = "key__lt", "Before"

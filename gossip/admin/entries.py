@@ -83,7 +83,7 @@ class EntryAdmin(GossipAdmin):
 
     form = EntryForm
     list_per_page = 100
-    list_filter = (changelist.AfterKeyFilter, *COLUMN_FILTERS)
+    list_filter = (changelist.AfterKeyFilter, changelist.BeforeKeyFilter, *COLUMN_FILTERS)
     show_full_result_count = False
     list_display = ("shown_key", "preview", "listed_time")
     list_display_links = ("shown_key",)

@@ -1,7 +1,8 @@
 """The admin's list of entries, and its delete action."""
 
 from contextlib import suppress
-from typing import Any, Final
+from copy import copy
+from typing import Any, Final, Self
 
 from django.contrib import admin, messages
 from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME, ActionForm
@@ -41,7 +42,11 @@ class EntryList(ChangeList):
         if not has_caught_up():
             messages.warning(request, f"Keys may be missing: {NOT_CAUGHT_UP}.")
         try:
-            prefixes = changelist.case_variants(literal(self.query))
+            # Spaces around the text are usually an accident, but a key can contain them.
+            exact, stripped = literal(self.query), literal(self.query.strip())
+            prefixes = changelist.case_variants(exact)
+            if not prefixes and stripped != exact:
+                prefixes = changelist.case_variants(stripped)
         except changelist.TooManyCaseVariants:
             messages.warning(
                 request, "This search is case-sensitive, because too many keys differ only in case."
@@ -49,18 +54,24 @@ class EntryList(ChangeList):
             prefixes = [literal(self.query)]
         # Either a sidebar filter or a subclass's `get_queryset()` may have restricted the rows.
         is_filtered = self.queryset.query.has_filters()
+        descending = self.get_ordering(request, self.queryset)[0] == "-key"
         keys = changelist.first_keys(
             self.queryset if is_filtered else None,
             prefixes,
             literal(request.GET.get("key__gt", "")),
-            MAX_ROWS,
-            descending=self.get_ordering(request, self.queryset)[0] == "-key",
+            MAX_ROWS + 1,
+            descending=descending,
+            before=literal(request.GET.get("key__lt", "")),
             live=request.GET.get("state") in {"live", "expiring"},
         )
-        self.queryset = self.queryset.filter(key__in=keys)
+        self.queryset = self.queryset.filter(key__in=keys[:MAX_ROWS])
         super().get_results(request)
-        if not (self.query or self.get_filters_params()):
-            # Nothing is filtered, so hide the "Show all" link. Django displays that link whenever
+        self.is_truncated, self.next_keys_url = len(keys) > MAX_ROWS, ""
+        if self.is_truncated and self.page_num == self.paginator.num_pages:
+            position = {"key__lt" if descending else "key__gt": alias(keys[MAX_ROWS - 1])}
+            self.next_keys_url = self.get_query_string(position)
+        if self.is_truncated or not (self.query or self.get_filters_params()):
+            # Hide the number of results and the "Show all" link, which Django displays whenever
             # `full_result_count` differs from `result_count`.
             self.full_result_count = self.result_count
 
@@ -70,18 +81,26 @@ class EntryList(ChangeList):
             return None
         return super().get_ordering_field(field_name)
 
-    def next_keys_url(self) -> str:
-        """Return the query string for a link to the next `MAX_ROWS` keys, or an empty string.
+    def for_search(self) -> Self:
+        """Return a copy without the position, so that a new search starts at the first key."""
+        page = copy(self)
+        page.params, page.filter_params = dict(self.params), dict(self.filter_params)
+        for name in "key__gt", "key__lt":
+            page.params.pop(name, None)
+            page.filter_params.pop(name, None)
+        return page
 
-        The link appears on the last page of a list that has reached `MAX_ROWS` rows. A list in
-        descending order has no such link.
-        """
-        ascending = set(self.get_ordering_field_columns().values()) <= {"asc"}
-        full = self.paginator.count == MAX_ROWS and self.page_num == self.paginator.num_pages
-        if not (full and ascending):
-            return ""
-        last = self.result_list[len(self.result_list) - 1]
-        return self.get_query_string({"key__gt": last.pk})
+    def for_actions(self) -> Self:
+        """Return a copy that counts only this page, so that Django doesn't offer "Select all"."""
+        page = copy(self)
+        page.result_count = len(self.result_list)
+        return page
+
+    def for_footer(self) -> Any:
+        """Return a copy that doesn't present `MAX_ROWS` as the number of entries."""
+        page: Any = copy(self)
+        page.result_count = f"More than {MAX_ROWS:,}" if self.is_truncated else self.result_count
+        return page
 
 
 class EntryActionForm(ActionForm):

@@ -79,8 +79,8 @@ def test_entry_list_runs_few_queries_and_no_full_table_scan(client: Client, quer
 @pytest.mark.slow
 def test_entry_list_is_limited_to_max_rows(client: Client) -> None:
     page, queries = listed(client)
-    assert f"{MAX_ROWS} entries" in page
-    assert f"LIMIT {MAX_ROWS}" in " ".join(queries)
+    assert f"More than {MAX_ROWS:,} entries" in page
+    assert f"LIMIT {MAX_ROWS + 1}" in " ".join(queries)
     assert client.get(LIST + "?p=11").status_code == 302
 
 
@@ -95,11 +95,47 @@ def test_last_page_of_truncated_entry_list_links_to_remaining_keys(client: Clien
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("query", ["?p=9", "?q=deleted", "?o=-1&p=10"])
-def test_link_to_remaining_keys_appears_only_at_end_of_truncated_ascending_list(
+@pytest.mark.parametrize("query", ["?p=9", "?q=deleted", "?o=-1&p=9"])
+def test_link_to_remaining_keys_appears_only_at_end_of_truncated_list(
     client: Client, query: str
 ) -> None:
-    assert "__gt" not in listed(client, query)[0]
+    assert "key__" not in listed(client, query)[0]
+
+
+@pytest.mark.parametrize("position", ["key__gt=key/00999", "key__lt=key/00003&o=-1"])
+def test_search_form_drops_position_and_keeps_filters(client: Client, position: str) -> None:
+    page, _ = listed(client, f"?{position}&state=live&q=key/01299")
+    form = page.partition('id="changelist-search"')[2].partition("</form>")[0]
+    assert 'name="state"' in form
+    assert "key__" not in form
+
+
+def test_search_ignores_outer_spaces_unless_key_has_them(client: Client) -> None:
+    upsert_entries("default", [Entry(key, 1, b"1") for key in ("a", "a b")])
+    assert keys_of(client, "?q=+deleted+") == ["deleted"]
+    assert keys_of(client, "?q=a+") == ["a b"]
+
+
+@pytest.mark.slow
+def test_descending_list_links_to_remaining_keys(client: Client) -> None:
+    following = link(client.get(f"{LIST}?q=key/&o=-1&p=10"), "Show the next keys")
+    query = following[following.index("?") :]
+    assert keys_of(client, query)[0] == "key/00299"
+    assert "300 entries" in listed(client, query)[0]
+
+
+@pytest.mark.slow
+def test_list_of_exactly_max_rows_has_no_link_to_empty_page(client: Client) -> None:
+    page, _ = listed(client, "?q=key/00&p=10")
+    assert f"{MAX_ROWS} results" in page
+    assert "Show the next keys" not in page
+
+
+@pytest.mark.slow
+def test_truncated_search_claims_no_total_and_offers_no_select_all(client: Client) -> None:
+    page, _ = listed(client, "?q=key/")
+    assert f"{MAX_ROWS} results" not in page
+    assert f"Select all {MAX_ROWS}" not in page
 
 
 @pytest.mark.parametrize("found", ["key/01234", "deleted"])

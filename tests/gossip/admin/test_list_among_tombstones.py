@@ -43,6 +43,7 @@ def keys_and_steps(client, query):
         ("?state=live&q=JOBS/", ["jobs/a", "jobs/z"]),
         ("?state=live&o=-1", ["jobs/z", "jobs/a"]),
         ("?state=live&key__gt=jobs/a", ["jobs/z"]),
+        ("?state=live&o=-1&key__lt=jobs/z", ["jobs/a"]),
         ("?state=expiring", ["jobs/z"]),
     ],
 )

@@ -183,6 +183,13 @@ _EXPORT: Final = (
     ' export ends with `{"entries":n}`'
 )
 
+_EXAMPLES: Final = {
+    "/gossip/batch": {"writes": [{"key": "a", "value": 1}, {"key": "b", "delete": True}]},
+    "/gossip/messages": {"topic": "orders", "value": {"id": 7}},
+    "/gossip/messages/": {"topic": "version", "value": None, "wait": 2},
+}
+"""The POST bodies that Swagger UI fills in. Without these, it makes up invalid ones."""
+
 OPERATIONS: Final = {
     "GET /gossip/data": OperationSpec("data", _ok("Data", "The values by key", data=DictField())),
     "POST /gossip/data": OperationSpec(
@@ -426,10 +433,13 @@ class NodeSchema(AutoSchema):
 
 
 def complete_requests(result: dict[str, Any], **_kwargs: Any) -> dict[str, Any]:
-    """A postprocessing hook that marks request bodies as required and forbids unknown fields."""
+    """A postprocessing hook that makes request bodies required and strict, and adds examples."""
     writes = ("Write", "Writes", "Entries", "Check", "BatchSet", "BatchDelete")
     for name in (*writes, "Message", "Query", "Messages"):
         result["components"]["schemas"][name]["additionalProperties"] = False
+    for route, example in _EXAMPLES.items():
+        body = result["paths"][route]["post"]["requestBody"]
+        body["content"]["application/json"]["example"] = example
     for operations in result["paths"].values():
         for operation in operations.values():
             if "requestBody" in operation:

@@ -189,14 +189,6 @@ class BatchWriteField(serializers.DictField):
     pass
 
 
-@extend_schema_serializer(
-    examples=[
-        OpenApiExample(
-            "A write and a delete",
-            {"writes": [{"key": "a", "value": 1, "ttl": 60}, {"key": "b", "delete": True}]},
-        )
-    ]
-)
 class WritesSerializer(CopyingSerializer):
     writes = serializers.ListField(
         child=BatchWriteField(),
@@ -253,9 +245,6 @@ class TargetGroupSerializer(serializers.Serializer[Any]):
     labels = serializers.DictField(child=serializers.CharField())
 
 
-@extend_schema_serializer(
-    examples=[OpenApiExample("To all", {"topic": "cache/flush", "value": {"page": "/prices"}})]
-)
 class MessageSerializer(serializers.Serializer[Any]):
     topic = _key()
     value = serializers.JSONField()

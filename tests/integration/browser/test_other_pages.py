@@ -55,6 +55,22 @@ def test_api_docs_page_lists_every_operation_and_can_send_request(
     expect(health.locator(".live-responses-table").first).to_contain_text("isolated")
 
 
+@pytest.mark.parametrize(
+    ("operation", "response"),
+    [
+        ("data-post_gossip_batch", '"results"'),
+        ("messages-post_gossip_messages", '"sent"'),
+        ("messages-post_gossip_messages_", "event:"),
+    ],
+)
+def test_prefilled_body_in_api_docs_is_accepted(visit, operation, response):
+    block = visit.open("api/docs", live=False).locator(f"#operations-{operation}")
+    block.locator(".opblock-summary-control").click()
+    block.get_by_role("button", name="Try it out").click()
+    block.get_by_role("button", name="Execute").click()
+    expect(block.locator(".live-responses-table").first).to_contain_text(response)
+
+
 def test_api_docs_page_links_to_status_page(visit: Visit) -> None:
     page = visit.open("api/docs", live=False)
     page.get_by_role("link", name="Status page").click()

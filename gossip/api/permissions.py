@@ -17,7 +17,14 @@ from django.http.response import HttpResponseBase
 from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 
 from gossip.api import policies
-from gossip.api.access_rules import OPEN_LEVELS, READ_LEVELS, AccessLevel, authorize, valid_token
+from gossip.api.access_rules import (
+    OPEN_LEVELS,
+    READ_LEVELS,
+    AccessLevel,
+    authorize,
+    valid_token,
+    wants_page,
+)
 from gossip.api.exceptions import RETRY_AFTER
 from gossip.api.middleware import NOT_LOCAL, NOT_LOCAL_HINT
 from gossip.api.responses import empty, failure, retry_response
@@ -50,6 +57,7 @@ After the access checks, `guarded` awaits `hook(call_view)` instead of calling t
 
 View: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]
 _METHOD_ORDER: Final = ("GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS")
+_PLAIN_TEXT: Final = "text/plain; charset=utf-8"
 _ADMITTED: Final = "gossip.admitted"
 """The `request.META` key that records a passed access check, so that it needn't be repeated.
 
@@ -146,6 +154,8 @@ class RouteGuard:
         reason = "forbidden" if status == 404 else ""
         headers = {**self._headers, **(headers or {})}
         refused = failure(status, why, headers=headers, reason=reason, hint=hint)
+        if self._needs.get("GET") is AccessLevel.READ_ALL and wants_page(request):
+            refused = HttpResponse(f"{why}\n{hint}", _PLAIN_TEXT, status, headers=headers)
         _keep_from_caches(refused)
         return empty(status, refused.headers) if request.method == "HEAD" else refused
 

@@ -268,3 +268,10 @@ async def test_event_stream_lists_only_existing_entries_within_token_scope(
     fake.hold(*(Entry(key, 6, b"2") for key in ("a/1", "b/1", "c/1")))
     await follower.finish()
     assert follower.values == {"b/1": 2, "b/2": 1, "d/1": 1, "f/1": 1}
+
+
+async def test_browser_is_asked_for_another_token_if_status_page_needs_unscoped_one(shop):
+    page = await shop.get("/", auth=("", "shop"), headers={"Accept": "text/html"})
+    assert (page.status_code, page.headers["WWW-Authenticate"].split()[0]) == (401, "Basic")
+    assert page.text.startswith("Token 'shop' has a scope")
+    assert (await shop.get("/")).status_code == 403

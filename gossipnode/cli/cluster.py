@@ -237,10 +237,11 @@ def health(url: Url = None, token: Token = None, json: Json = False) -> None:
     """
     with node(url, token) as client:
         now = client.health()
-        # Count lost members too, which the health response leaves out of its total. Otherwise, two
-        # active members and a lost one would be printed as "2 of 2".
+        # Count the members that should be running. The response's own total leaves out lost
+        # members, and includes those that have left or were forgotten.
         has_lost = not json and any(reason.startswith("lost:") for reason in now.reasons)
-        total = now.total + (len(client.members(StatusChoice.LOST)) if has_lost else 0)
+        lost = len(client.members(StatusChoice.LOST)) if has_lost else 0
+        total = now.active + now.suspected + lost
     if json:
         counts = {"total": now.total, "active": now.active, "suspected": now.suspected}
         print_line(as_json({"status": now.status, "peers": counts, "reasons": now.reasons}))

@@ -59,7 +59,7 @@ def test_health_is_degraded_until_forget_command_removes_dead_member(tmp_path: P
         assert script("forget", "--lost") == Ended(0, f"forgot {ids[2]}\n")
         nobody = "gossipnode: No member has the status `lost`, so there is nothing to forget.\n"
         assert script("forget", "--lost") == Ended(0, "", nobody)
-        assert script("health").code == 0
+        assert script("health") == Ended(0, "healthy: 1 of 1 other members active\n")
         eventually(lambda: Script(url(second), tmp_path)("health").code == 0)
         third.bring_up()
         eventually(lambda: second.client.statuses().get(ids[2]) == "active")

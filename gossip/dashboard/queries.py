@@ -41,7 +41,7 @@ _IMPLIED: Final = {
 Links from release 0.2 don't have a `view` parameter.
 """
 STATUSES: Final = ("all", "active", "suspected", "lost", "inactive")
-WORST_FIRST: Final = {"lost": 0, "suspected": 1, "inactive": 2, "active": 3}
+WORST_FIRST: Final = {"lost": 0, "suspected": 1, "inactive": 2, "unknown": 3, "active": 4}
 _ORDERS: Final[dict[str, Callable[[MemberView], object]]] = {
     "trouble": lambda view: (WORST_FIRST[view.status], -(view.silent_since or 0)),
     "name": lambda _: 0,

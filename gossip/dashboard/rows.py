@@ -26,6 +26,8 @@ SHOWN = 16_384
 """The size in bytes above which an expanded row truncates its value. A page has up to 25 values."""
 STATUS_TEXTS = {"active": "active", "suspected": "suspected", "lost": "lost", "inactive": "left"}
 """The label that the pages show for each member status."""
+UNKNOWN = "unknown"
+"""The status that the pages show for every member while the worker doesn't respond."""
 _MAX_TIMESTAMP = 253_402_300_799_000
 """The last second of the year 9999, in Unix milliseconds. `datetime` supports nothing later."""
 _DATA = {None: "", True: "in sync", False: "differs"}
@@ -75,6 +77,11 @@ def with_this_node(me: PeerRecord, others: list[MemberView]) -> list[MemberView]
     return [MemberView(record=me, status="active", heartbeat_count=0, linked=False), *others]
 
 
+def as_unknown(view: MemberView) -> MemberView:
+    """Return a member without the facts that only a running worker keeps up to date."""
+    return MemberView(record=view.record, status=UNKNOWN, heartbeat_count=0, linked=False)
+
+
 def member_row(view: MemberView, now: int) -> MemberTableRow:
     """Return the table row for a member. `now` is the node's Unix time in milliseconds."""
     record = view.record
@@ -84,7 +91,7 @@ def member_row(view: MemberView, now: int) -> MemberTableRow:
         node_id=record.node_id,
         name=display_name(record),
         status=view.status,
-        status_text=STATUS_TEXTS[view.status],
+        status_text=STATUS_TEXTS.get(view.status, UNKNOWN),
         since=iso(since),
         ago=ago(now - since),
         address=visible(address),

@@ -2,17 +2,32 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from typing import Final, NamedTuple
 
+from django.conf import settings
 from django.template.defaultfilters import pluralize
+from django.urls import NoReverseMatch, reverse
+from django.utils.html import format_html
 
 from gossip.core.health import Problem
+from gossip.core.members.member_list import forget_command
+from gossip.core.members.record import PeerRecord
 from gossip.core.stats import MemberView
-from gossip.dashboard.rows import STATUS_TEXTS, display_name, duration, iso, moment, short_id
+from gossip.dashboard.rows import (
+    STATUS_TEXTS,
+    UNKNOWN,
+    display_name,
+    duration,
+    iso,
+    moment,
+    short_id,
+)
 from gossip.dashboard.texts import LOST, explain_reason
 from gossip.services import Health, Record
 from gossip.utils.escaping import in_line
 from gossip.utils.health_advice import SUSPECTED, Explanation, explain_status
+from gossip.utils.markup import code_spans
 
 PRIORITY_REASONS = (
     Problem.OFFLINE,
@@ -114,7 +129,8 @@ def _reason_headline(reason: str, began: Mapping[str, int]) -> Headline:
 
 def _silence_headline(silent: list[MemberView]) -> Headline:
     silent = sorted(silent, key=lambda view: view.silent_since or 0)
-    word = LOST if any(view.status == "lost" for view in silent) else SUSPECTED
+    lost = [view.record for view in silent if view.status == "lost"]
+    word = LOST._replace(advice=_advice_for_lost(lost)) if lost else SUSPECTED
     since, names = silent[0].silent_since, [display_name(view.record) for view in silent]
     status = " or ".join(dict.fromkeys(sorted((view.status for view in silent), reverse=True)))
     if len(names) == 1:
@@ -123,15 +139,31 @@ def _silence_headline(silent: list[MemberView]) -> Headline:
     return Headline(f"{who} are {status}, the first silent", since, word, "warn")
 
 
+def _advice_for_lost(lost: list[PeerRecord]) -> str:
+    advice = LOST.advice
+    if len(lost) <= MAX_NAMED:
+        text = "Start the member again or, if it is gone for good, run <code>{}</code>."
+        advice = format_html(text, in_line(forget_command(lost)))
+    # A site may keep the address of its admin secret, and `rungossip` doesn't serve that admin.
+    with suppress(NoReverseMatch):
+        if not settings.GOSSIP.embedded:
+            text = '{} You can also <a href="{}">forget members in the admin</a>.'
+            advice = format_html(text, advice, reverse("admin:gossip_forget"))
+    return advice
+
+
 def by_status(statuses: Iterable[str] | Mapping[str, int]) -> str:
     """Return member counts by status, as in `2 active, 1 suspected`, or an empty string."""
     counts = Counter(statuses)
-    found = ((counts[status], text) for status, text in STATUS_TEXTS.items())
+    texts = STATUS_TEXTS | {UNKNOWN: UNKNOWN}
+    found = ((counts[status], text) for status, text in texts.items())
     return ", ".join(f"{count:,} {text}" for count, text in found if count)
 
 
 def line(record: Record) -> HistoryLine:
     text, detail = map(in_line, _describe(record))
+    if record.kind != "peer_updated":  # That event's detail is the user's own tags.
+        detail = code_spans(detail)
     trouble = record.kind in PROBLEM_KINDS or bool(record.kind == "started" and record.detail)
     return HistoryLine(record.number, iso(record.at), moment(record.at), text, detail, trouble)
 

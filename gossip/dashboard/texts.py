@@ -81,3 +81,8 @@ REFUSED = {
 def explain_reason(reason: str) -> Explanation:
     """Return the explanation of a health reason, with the commands in its advice marked as code."""
     return _as_html(health_advice.explain_reason(reason))
+
+
+def as_html(reason: str) -> str:
+    """Mark the commands in a health reason as code, unless the reason lists the users' keys."""
+    return reason if reason.startswith("damaged:") else code_spans(reason)

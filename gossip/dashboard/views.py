@@ -23,6 +23,7 @@ from gossip.dashboard.rows import clock, display_name, duration, iso, moment, sh
 from gossip.services import SAMPLE, Health, Record
 from gossip.services.cluster import find_members, mark
 from gossip.templatetags.gossip_static import static
+from gossip.utils.markup import code_spans
 
 _OURS: Final = own_sources()
 HEADERS: Final = {
@@ -86,7 +87,7 @@ async def status(request: HttpRequest) -> HttpResponseBase:
         try:
             snapshot = await _read(queries.parse(request.GET))
         except (services.NoEngine, services.Unavailable) as error:
-            cause = {"cause": str(error) if isinstance(error, services.Unavailable) else ""}
+            cause = {"cause": isinstance(error, services.Unavailable) and code_spans(str(error))}
             return _page(request, "gossip/no_node.html", cause, 503, {"Retry-After": "1"})
         # Render in a thread, because rendering would block the event loop for too long.
         template = f"gossip/status/{snapshot.query.view}.html"
@@ -166,6 +167,15 @@ class Snapshot(NamedTuple):
         """The node's Unix time in milliseconds at the moment when it reported its health."""
         return self.node.me.last_seen
 
+    @property
+    def without_worker(self) -> bool:
+        return Problem.WORKER in self.node.problems
+
+    def all_members(self) -> list[MemberView]:
+        """Return this node and `members`, as the page shows them."""
+        views = rows.with_this_node(self.node.me, self.members)
+        return list(map(rows.as_unknown, views)) if self.without_worker else views
+
 
 async def _read(query: PageParams) -> Snapshot:
     health = await services.ahealth()
@@ -218,14 +228,15 @@ async def _read_keys(query: PageParams, now: Overview) -> folders.KeysPage:
     try:
         return await folders.page(query, now.me.last_seen)
     except services.Unavailable as refusal:
-        return folders.KeysPage(refusal=str(refusal))
+        return folders.KeysPage(refusal=code_spans(str(refusal)))
 
 
 def _context(seen: Snapshot) -> dict[str, Any]:
     view = seen.query.view
     began = seen.history.began() if seen.history else {}
     head = summaries.headline(seen.health, seen.members, began)
-    reasons = [(reason, texts.explain_reason(reason)) for reason in seen.node.reasons]
+    topic = head.word.name
+    reasons = [(texts.as_html(it), texts.explain_reason(it)) for it in seen.node.reasons]
     if view != "overview":
         reasons = [each for each in reasons if each[1].name in REASONS_IN_VIEW.get(view, ())]
     return {
@@ -240,10 +251,10 @@ def _context(seen: Snapshot) -> dict[str, Any]:
         # Health warnings about the headline's problem appear as details under the headline, instead
         # of as separate notices. A headline about lost members gets no details, because it already
         # names or counts those members.
-        "details": [reason for reason, word in reasons if word == head.word != texts.LOST],
-        "reasons": [(reason, word) for reason, word in reasons if word != head.word],
+        "details": [reason for reason, word in reasons if word.name == topic != Problem.LOST],
+        "reasons": [(reason, word) for reason, word in reasons if word.name != topic],
         "stale": seen.stale and (seen.stale, texts.STALE.get(seen.stale, "")),
-        "without_worker": head.word.name == Problem.WORKER,
+        "without_worker": seen.without_worker,
         "live": f"{seen.node.live:,}",
         "history_known": seen.history is not None,
     } | _VIEWS[view](seen)
@@ -251,14 +262,18 @@ def _context(seen: Snapshot) -> dict[str, Any]:
 
 def _overview(seen: Snapshot) -> dict[str, Any]:
     counts = Counter(seen.node.by_status)
+    if seen.without_worker:
+        counts = Counter({rows.UNKNOWN: counts.total()})
+    summary = summaries.by_status(counts)
     del counts["inactive"]
     pips = [status for status in queries.WORST_FIRST for _ in range(min(counts[status], PIPS))]
     records = seen.history.records if seen.history else []
+    is_drawn = _is_drawn(seen.node) and not seen.without_worker
     return {
-        "counts": summaries.by_status(seen.node.by_status),
+        "counts": summary,
         "pips": pips[:PIPS],
         "pips_left_out": max(0, counts.total() - PIPS),
-        "picture": charts.picture(seen.node.me, seen.members) if _is_drawn(seen.node) else None,
+        "picture": charts.picture(seen.node.me, seen.members) if is_drawn else None,
         "completeness": facts.completeness(seen.node),
         "quota": facts.quota(seen.node),
         "encryption": facts.encryption(seen.members),
@@ -271,7 +286,7 @@ def _overview(seen: Snapshot) -> dict[str, Any]:
 
 
 def _members(seen: Snapshot) -> dict[str, Any]:
-    members = rows.with_this_node(seen.node.me, seen.members)
+    members = seen.all_members()
     return {
         "page": queries.members(seen.query, members, seen.now),
         "counts": summaries.by_status(view.status for view in members),
@@ -282,7 +297,7 @@ def _members(seen: Snapshot) -> dict[str, Any]:
 
 
 def _services(seen: Snapshot) -> dict[str, Any]:
-    return {"page": tags.services(seen.query, rows.with_this_node(seen.node.me, seen.members))}
+    return {"page": tags.services(seen.query, seen.all_members())}
 
 
 def _keys(seen: Snapshot) -> dict[str, Any]:

@@ -21,7 +21,7 @@ SENTENCES: Final = {
     "peer_left": "{peer} left.",
     "peer_removed": (
         "{peer} hasn't responded, and is now considered lost. Start it again or, if it is gone for"
-        " good, remove it with `gossipnode forget`."
+        " good, remove it with `gossipnode forget --lost`."
     ),
     "peer_updated": "{peer} changed its tags: {detail}",
     "input_refused": "Rejected input from the peer {peer}. {detail} " + _CHECK_PEER,

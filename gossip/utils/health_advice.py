@@ -51,7 +51,7 @@ LOST = Explanation(
     "Members are lost",
     "A lost member stopped responding and hasn't returned. It may be down, or it may be"
     " unreachable and have writes that this node is missing.",
-    "Start the member again or, if it is gone for good, run `gossipnode forget`.",
+    "Start the member again or, if it is gone for good, run `gossipnode forget --lost`.",
 )
 OTHER = Explanation(
     "other",

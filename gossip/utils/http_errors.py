@@ -111,7 +111,7 @@ HINTS: Final = {
     "unconfirmed": (
         "The write is stored and will replicate, so don't repeat it. Run `gossipnode members` to"
         " see which nodes aren't responding. If one is gone for good, remove it with"
-        " `gossipnode forget`."
+        " `gossipnode forget MEMBER`."
     ),
     "unanswered": (
         "The request may or may not have taken effect. Check before you retry, for example by"

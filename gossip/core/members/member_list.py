@@ -1,7 +1,8 @@
 """The member list: looks up members by ID and status, and reports and stores their changes."""
 
+import shlex
 from collections import defaultdict
-from collections.abc import Callable, Iterator, ValuesView
+from collections.abc import Callable, Iterable, Iterator, ValuesView
 from datetime import UTC, datetime
 from itertools import pairwise
 from math import inf
@@ -288,7 +289,7 @@ class MemberList:
                 kind = NoticeKind.PEER_REMOVED
                 detail = (
                     f"{_describe_failure(why, url)} Start the member again or, if it is gone for"
-                    " good, remove it with `gossipnode forget`."
+                    f" good, remove it with `{forget_command([member.record])}`."
                 )
         self._context.emit(Notice(kind, node_id, detail, member.record.called, member.record.tags))
 
@@ -323,6 +324,13 @@ def _ungroup(groups: _Groups, name: str | None, node_id: str) -> None:
 def _describe_failure(why: str, url: str) -> str:
     why = why or "it has stopped responding"
     return f"{why[0].upper()}{why[1:]} ({url})."
+
+
+def forget_command(records: Iterable[PeerRecord]) -> str:
+    """Return the shell command that forgets these members."""
+    names = [record.called for record in records]
+    end_of_options = ["--"] if any(name.startswith("-") for name in names) else []
+    return shlex.join(["gossipnode", "forget", *end_of_options, *names])
 
 
 def _describe_lost(member: Member) -> str:

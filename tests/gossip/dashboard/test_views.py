@@ -4,11 +4,13 @@ import logging
 import re
 from collections import Counter
 from collections.abc import Callable
+from html import unescape
 from pathlib import Path
 
 import httpx
 import msgspec
 import pytest
+from django.urls import reverse
 from pytest_django import Settings
 
 from gossip import apps
@@ -120,7 +122,7 @@ async def test_overview_mentions_lost_member_only_once(
     fake.views[-1] = msgspec.structs.replace(fake.views[-1], silent_since=SILENT)
     fake.set_overview(reasons=("lost: node2 since 06:02",))
     notices = (await page(client)).partition("<main")[2].partition('id="tiles"')[0]
-    assert notices.count("node2") == 1
+    assert notices.replace("gossipnode forget node2", "").count("node2") == 1
     # When a more serious problem becomes the headline, the lost member is still reported.
     fake.set_overview(reasons=("lost: node2 since 06:02", "journal: full"))
     assert "lost: node2" in await page(client)
@@ -143,8 +145,38 @@ async def test_each_health_problem_appears_only_once_on_page(
 
 async def test_commands_in_advice_are_shown_as_code(client: httpx.AsyncClient) -> None:
     text = await page(client, "help")
-    assert "<code>gossipnode forget</code>" in text
+    assert "<code>gossipnode forget --lost</code>" in text
     assert "`" not in text
+
+
+async def test_commands_in_reasons_and_history_are_shown_as_code(client, fake):
+    fake.set_overview(reasons=("journal: run `migrate`",))
+    fake.past.add(NOW, "peer_removed", "0xa", "node3", "use `forget`")
+    fake.past.add(NOW, "peer_updated", "0xa", "node3", "job=`date`")
+    text = await page(client)
+    for shown in "run <code>migrate</code>", "use <code>forget</code>", "job=`date`":
+        assert shown in text
+
+
+@pytest.mark.parametrize(
+    ("name", "arguments"), [("web-1", "web-1"), ("a b", "'a b'"), ("--url=x", "-- --url=x")]
+)
+async def test_advice_for_lost_member_names_it_and_links_to_admin(client, fake, name, arguments):
+    fake.know("0xa", "lost", name=name)
+    fake.views[-1] = msgspec.structs.replace(fake.views[-1], silent_since=SILENT)
+    text = await page(client)
+    assert f"<code>gossipnode forget {arguments}</code>" in unescape(text)
+    assert f'href="{reverse("admin:gossip_forget")}"' in text
+
+
+@pytest.mark.parametrize("view", ["overview", "members", "services"])
+async def test_statuses_are_unknown_without_worker(client, fake, view):
+    fake.know("0xa", "active", tags={"role": "web"})
+    fake.views[-1] = msgspec.structs.replace(fake.views[-1], same_data=True, encryption="keys")
+    fake.set_overview(reasons=("worker: no answer",))
+    text = await page(client, f"?view={view}")
+    assert re.search(r"\d unknown", text)
+    assert not re.search(r'\d active|data-status="active"|in sync|>encrypted<', text)
 
 
 async def test_members_view_includes_local_node(client: httpx.AsyncClient, fake: FakeNode) -> None:

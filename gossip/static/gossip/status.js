@@ -5,6 +5,7 @@
 
 const PAUSE = 2_000; // The delay between requests, in milliseconds.
 const WITHIN = 8_000; // The request timeout, in milliseconds.
+const WRITE_WITHIN = 30_000; // The timeout of a write, in milliseconds.
 const TYPING = 200; // The delay between the last keystroke and the search, in milliseconds.
 const HOURS = 6; // The time span of the charts.
 const HEIGHT = 120; // The height of a chart, in pixels.
@@ -23,7 +24,7 @@ function read(url) {
     request.open("GET", url);
     request.responseType = "document";
     request.timeout = WITHIN;
-    request.onload = () => (request.status === 200 && request.response ? resolve(request.response) : reject());
+    request.onload = () => (request.status === 200 && request.response ? resolve(request.response) : reject(request.status));
     request.onerror = request.ontimeout = () => reject();
     request.send();
   });
@@ -48,6 +49,7 @@ function prepare(root) {
 // keep their focus, any text that the user typed, and their expanded or collapsed state.
 
 const named = (node) => node.id || node.dataset?.name;
+const LOCAL = ["open", "disabled", "readonly", "data-draft"]; // The server doesn't know these attributes.
 
 // Remove a node, and return the one that followed it.
 function drop(node) {
@@ -57,9 +59,9 @@ function drop(node) {
 }
 
 function merge(old, fresh) {
-  if (old.isEqualNode(fresh) || old.dataset?.own !== undefined) return;
+  if (old.isEqualNode(fresh) || fresh.dataset?.own !== undefined) return;
   for (const { name } of [...old.attributes]) {
-    if (!fresh.hasAttribute(name) && name !== "open") old.removeAttribute(name);
+    if (!fresh.hasAttribute(name) && !LOCAL.includes(name)) old.removeAttribute(name);
   }
   for (const { name, value } of fresh.attributes) {
     if (old.getAttribute(name) !== value) old.setAttribute(name, value);
@@ -84,33 +86,64 @@ function merge(old, fresh) {
   while (place) place = drop(place);
 }
 
+const rowIn = (page, key) => [...page.querySelectorAll(".entry")].find((row) => named(row) === key);
+
+// Add the rows that have unsaved edits to `fresh`, so that `merge()` doesn't remove them.
+async function keepDrafts(fresh) {
+  const list = fresh.getElementById("entries");
+  for (const form of document.querySelectorAll(".entry [data-draft]")) {
+    const row = form.closest(".entry");
+    const key = named(row);
+    if (rowIn(fresh, key)) continue;
+    const found = rowIn(await read(address(`?view=keys&flat=1&prefix=${encodeURIComponent(key)}`)), key);
+    const kept = found ?? row.cloneNode();
+    if (found) {
+      found.dataset.kept = "elsewhere";
+    } else {
+      kept.dataset.own = "";
+      row.dataset.kept = "missing";
+      Object.assign(form.dataset, { tag: "", href: form.dataset.href.split("?")[0] });
+    }
+    list.insertBefore(kept, [...list.children].find((other) => named(other) > key) ?? null);
+  }
+}
+
 let asked = 0;
+let shown = 0;
+let answered = new Date();
+let title = document.title;
 
 async function look() {
   const number = asked += 1;
   try {
     const fresh = await read(location.origin + location.pathname + location.search);
-    if (number !== asked) return; // Ignore this response, because a newer request has started.
+    await keepDrafts(fresh);
+    if (number < shown) return; // The page already shows a newer response.
+    [shown, answered, title] = [number, new Date(), fresh.title];
     prepare(fresh);
     merge(document.body, fresh.body);
-    document.title = fresh.title;
-    reach(true);
-  } catch {
-    if (number === asked) reach(false);
+    reach();
+  } catch (status) {
+    if (number > shown) reach(status === 401 || status === 403 ? "denied" : "gone");
   }
 }
 
-const STATES = { live: "Live", stale: "Out of date", gone: "Not reachable" };
-
-function reach(answers) {
-  const silent = !answers;
-  const state = silent ? "gone" : document.body.hasAttribute("data-stale") ? "stale" : "live";
+function reach(state = document.body.hasAttribute("data-stale") ? "stale" : "live") {
+  const since = answered.toLocaleTimeString();
+  const [label, alert = ""] = {
+    live: ["Live"],
+    stale: ["Out of date"],
+    still: [`As of ${since}`],
+    gone: ["Not reachable", `This node has not responded since ${since}. This page may be out of date. Retrying…`],
+    denied: ["Access denied", `This node has denied access since its last update at ${since}. Reload the page to log in again.`],
+  }[state];
+  if (alert) document.title = `${label} · ${at("node-name").textContent} · gossipnode`;
+  else document.title = state === "still" ? `${label} · ${title}` : title;
   if (at("live").dataset.state === state) return;
   at("live").dataset.state = state;
-  at("live").textContent = STATES[state];
-  document.body.toggleAttribute("data-gone", silent);
-  at("banner").hidden = !silent;
-  if (silent) at("banner").textContent = `This node has not responded since ${new Date().toLocaleTimeString()}. This page may be out of date. Retrying…`;
+  at("live").textContent = label;
+  document.body.toggleAttribute("data-gone", Boolean(alert));
+  Object.assign(at("banner"), { hidden: !alert, textContent: alert });
 }
 
 async function keepLooking() {
@@ -140,57 +173,74 @@ document.addEventListener("input", ({ target }) => {
 
 // Editing keys
 //
-// The page asks for the access token once, and keeps it until the tab is closed.
+// The page asks for the access token, and keeps it until the node rejects it or the tab is closed.
+// A form with unsaved text has the attribute `data-draft`: the version that the text is based on.
 
 const TOKEN = "gossip-token";
-const seen = new WeakMap(); // Maps each form to the key's version when the user started editing.
 
-document.addEventListener("focusin", ({ target }) => {
-  const form = target.closest?.("form.write");
-  if (form && !seen.has(form)) seen.set(form, form.dataset.tag);
+document.addEventListener("input", ({ target: { form, name } }) => {
+  if (!form?.matches(".write") || name === "token") return;
+  form.dataset.draft ??= form.dataset.tag;
+  form.querySelector(".said").textContent = at("outcome").textContent = "";
+});
+
+document.addEventListener("reset", ({ target: form }) => {
+  delete form.dataset.draft;
+  form.querySelector(".said").textContent = "";
 });
 
 // Browsers normalize the path segments "." and "..", even if the dots are percent-encoded. For those
 // keys, encode the preceding slash instead. The node decodes it.
 const pathOf = (key) => `gossip/data${key === "." || key === ".." ? "%2F" : "/"}${encodeURIComponent(key)}`;
 
-async function write(form, removes) {
-  const tag = seen.get(form) ?? form.dataset.tag;
-  const token = sessionStorage.getItem(TOKEN);
+function write(form, removes, tag, token) {
   const headers = { "Content-Type": "application/json" };
   if (token) headers.Authorization = `Bearer ${token}`;
   if (tag) headers["If-Match"] = `"${tag}"`; else headers["If-None-Match"] = "*";
+  const options = { headers, signal: AbortSignal.timeout(WRITE_WITHIN) };
   // Keep the `ttl` parameter in the form's URL, because a PUT without it would remove the expiry.
   const path = form.dataset.href ?? pathOf(form.elements.key.value);
-  if (removes) return fetch(address(path.split("?")[0]), { method: "DELETE", headers });
-  return fetch(address(path), { method: "PUT", headers, body: form.elements.value.value });
+  if (removes) return fetch(address(path.split("?")[0]), { method: "DELETE", ...options });
+  return fetch(address(path), { method: "PUT", body: form.elements.value.value, ...options });
 }
 
-async function save(form, removes) {
+function lock(form, locked) {
+  for (const field of form.elements) field[field.matches("button") ? "disabled" : "readOnly"] = locked;
+}
+
+async function save(form, removes, tag = form.dataset.draft ?? form.dataset.tag) {
   const said = form.querySelector(".said");
-  said.textContent = "";
-  let answer = await write(form, removes).catch(() => null);
-  if (answer?.status === 401) {
-    const token = await askForToken(said);
-    sessionStorage.setItem(TOKEN, token);
-    answer = await write(form, removes).catch(() => null);
-    if (answer?.status === 401) sessionStorage.removeItem(TOKEN);
-  }
+  const token = form.elements.token?.value.trim() ?? sessionStorage.getItem(TOKEN) ?? "";
+  const ask = (why) => askForToken(said, token ? `That token wasn't accepted. ${why}` : "", () => save(form, removes, tag));
+  if (/[^ -~]/.test(token)) return ask("It contains a character that isn't ASCII, such as a curly quote.");
+  said.textContent = at("outcome").textContent = "";
+  lock(form, true);
+  const answer = await write(form, removes, tag, token).catch(() => null);
   const told = await answer?.json().catch(() => null);
+  if (answer?.ok && removes) form.reset();
+  if (answer?.ok || answer?.status === 412) await look(); // Fetch the current value and its version.
+  lock(form, false);
+  if (answer?.status === 401 || (token && told?.reason === "forbidden")) return ask(explain(told) ?? "");
+  if (token) sessionStorage.setItem(TOKEN, token);
   if (answer?.ok) {
-    await look(); // Fetch the new value and its version.
-    seen.delete(form);
     form.reset(); // Otherwise, the field would keep the typed text even if the value changes later.
-    said.textContent = removes ? "Deleted." : "Saved.";
+    const row = form.closest(".entry");
+    if (removes || row?.dataset.kept) at("outcome").textContent = `${removes ? "Deleted" : "Saved"} ${named(row)}.`;
+    else said.textContent = "Saved.";
   } else if (answer?.status === 412) {
-    seen.delete(form);
-    said.textContent = form.dataset.href
-      ? "Nothing was saved, because somebody else changed this key. Its current value is shown above. Save again to replace that value with yours."
-      : "Nothing was saved, because this key already exists. To change it, find it in the list.";
+    // The next attempt may replace only the version that the user can see now.
+    if ("draft" in form.dataset) form.dataset.draft = form.dataset.tag;
+    said.textContent = conflict(form, removes);
   } else {
     said.textContent = explain(told) ?? "The node does not respond, so your change may or may not have been saved. Check the key when the node is back.";
   }
-  look();
+}
+
+function conflict({ dataset: { href, tag } }, removes) {
+  if (!href) return "Nothing was saved, because this key already exists. To change it, find it in the list.";
+  if (!tag) return "Nothing was saved, because this key no longer exists. Save again to create it, without an expiry.";
+  const why = "because somebody else changed this key. Its current value is shown above.";
+  return removes ? `Nothing was deleted, ${why}` : `Nothing was saved, ${why} Save again to replace that value with yours.`;
 }
 
 // Return an error's message followed by its hint, or undefined if the node sent no error.
@@ -198,19 +248,17 @@ function explain(error) {
   return error?.hint ? `${error.message.replace(/\.$/, "")}. ${error.hint}` : error?.message;
 }
 
-function askForToken(said) {
-  return new Promise((resolve) => {
-    const label = document.createElement("label");
-    const input = Object.assign(document.createElement("input"), { type: "password", autocomplete: "off" });
-    label.append("Type a token from GOSSIP_API_TOKENS and press Enter: ", input);
-    said.replaceChildren(label);
-    input.focus();
-    input.addEventListener("keydown", (event) => {
-      if (event.key !== "Enter") return;
-      event.preventDefault();
-      said.textContent = "";
-      resolve(input.value.trim());
-    });
+function askForToken(said, why, retry) {
+  sessionStorage.removeItem(TOKEN);
+  const label = document.createElement("label");
+  const input = Object.assign(document.createElement("input"), { type: "password", name: "token", autocomplete: "off" });
+  label.append("Type a token from GOSSIP_API_TOKENS and press Enter: ", input);
+  said.replaceChildren(why, label);
+  input.focus();
+  input.addEventListener("keydown", (event) => {
+    if (event.key !== "Enter") return;
+    event.preventDefault();
+    retry();
   });
 }
 
@@ -225,6 +273,8 @@ document.addEventListener("submit", (event) => {
 // Charts
 
 const drawn = new Map();
+// uPlot calls these functions whenever it draws, so the colors follow the color scheme.
+const [ink, line, accent] = ["--soft", "--line", "--accent"].map((name) => () => getComputedStyle(document.body).getPropertyValue(name));
 
 async function draw() {
   if (!at("charts")) return;
@@ -232,8 +282,6 @@ async function draw() {
   const records = answer?.ok ? (await answer.json()).history.reverse() : [];
   if (records.length < 2) return;
   const times = records.map((record) => Date.parse(record.at) / 1_000);
-  const style = getComputedStyle(document.body);
-  const [ink, line, accent] = ["--soft", "--line", "--accent"].map((name) => style.getPropertyValue(name));
   for (const row of document.querySelectorAll("[data-series]")) {
     const { series, unit } = row.dataset;
     const data = [times, records.map((record) => record.sample[series])];
@@ -252,18 +300,20 @@ async function draw() {
       cursor: { y: false },
       scales: { y: { range: (chart, least, most) => [0, most || 1] } },
       axes: [axis, { ...axis, size: 55 }],
-      series: [{}, { label: unit, stroke: accent, width: 1.5, fill: `color-mix(in srgb, ${accent} 12%, transparent)` }],
+      series: [{}, { label: unit, stroke: accent, width: 1.5, fill: () => `color-mix(in srgb, ${accent()} 12%, transparent)` }],
     };
     drawn.set(series, new uPlot(options, data, figure));
   }
 }
 
-window.addEventListener("resize", () => {
+function redraw() {
   for (const chart of drawn.values()) chart.setSize({ width: chart.root.parentElement.clientWidth, height: HEIGHT });
-});
+}
+if (at("charts")) new ResizeObserver(redraw).observe(at("charts"));
+matchMedia("(prefers-color-scheme: dark)").addEventListener("change", redraw);
 
 prepare(document);
-reach(true);
+reach();
 setTimeout(keepLooking, PAUSE);
 window.addEventListener("load", draw);
 function refresh() {
@@ -272,4 +322,7 @@ function refresh() {
   draw();
 }
 setInterval(refresh, REDRAW);
-document.addEventListener("visibilitychange", refresh);
+document.addEventListener("visibilitychange", () => {
+  if (at("banner").hidden) reach("still"); // A hidden tab isn't updated, so it must not say "Live".
+  refresh();
+});

@@ -129,17 +129,22 @@ class GossipAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generic at
         warn_about_health(request)
 
     def has_module_permission(self, request: HttpRequest) -> bool:
-        """Check the permission as usual, and add the health warning on the gossip app's index page.
+        """Check the permission as usual, and add the health warning on the index pages.
 
         The warning is added here because the index view belongs to the project's `AdminSite`, which
         we can't change, and calls only the permission methods of a model admin. That view calls
         this method several times, so a flag on the request prevents duplicate warnings.
+
+        The main index page of a site that embeds the node has no warning.
         """
         allowed, match = super().has_module_permission(request), request.resolver_match
+        pages = [("app_list", {"app_label": "gossip"})]
+        if not settings.GOSSIP.embedded:
+            pages.append(("index", {}))
         if (
             allowed
             and match is not None
-            and (match.url_name, match.kwargs) == ("app_list", {"app_label": "gossip"})
+            and (match.url_name, match.kwargs) in pages
             and any(self.get_model_perms(request).values())
             and not hasattr(request, "gossip_health_checked")
         ):

@@ -42,6 +42,7 @@ class NodeAdminSite(AdminSite):
     site_header = "gossipnode"
     site_title = "gossipnode"
     index_title = "This node"
+    index_template = "gossip/admin/index.html"
     # The admin's "View site" link leads to the status page.
     site_url = "/"
 

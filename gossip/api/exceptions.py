@@ -212,8 +212,11 @@ def _effect_of_django_error(request: HttpRequest, exception: Exception) -> Effec
 def _has_page(request: HttpRequest, template: str) -> bool:
     """Return True if the project's error template should be used for this request.
 
-    Requests for the node's API never use a template, because its clients expect JSON.
+    Requests for the node's API never use a template, because its clients expect JSON. The admin
+    never responds with JSON, so it falls back to Django's built-in pages.
     """
+    if request.resolver_match is not None and "admin" in request.resolver_match.app_names:
+        return True
     try:
         return not _is_for_node(request) and bool(get_template(template))
     except TemplateDoesNotExist:

@@ -6,6 +6,7 @@ limit the number of concurrent requests.
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from http import HTTPStatus
 from math import inf
 from typing import Any
 
@@ -64,9 +65,14 @@ class ProjectHandler(ASGIHandler):
                 if not responded:
                     await self.send_response(handler.stopping(scope), send)
                 raise
-            if (refused := upload.refused) is not None:
+            if upload.refused is not None:
+                refused = self._refusal(upload.refused)
                 add_cors_headers(bare_request(scope), refused)
                 await self.send_response(refused, upload.sender(refused, send))
+
+    def _refusal(self, response: HttpResponseBase) -> HttpResponseBase:
+        """Return the response to send for a request whose upload ended with this error."""
+        return response
 
     def _upload(self, scope: Scope, receive: Receive) -> Upload:
         return Upload(scope, receive, max_body(), self._budget)
@@ -199,6 +205,15 @@ class AdminHandler(_QueuedHandler):
     """
 
     request_class = AdminRequest
+
+    def _refusal(self, response: HttpResponseBase) -> HttpResponseBase:
+        if response.status_code != HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
+            return response
+        text = (
+            f"Nothing was saved, because the form is larger than {max_body():,} bytes."
+            " Go back, and enter a shorter value."
+        )
+        return isolate(HttpResponse(text, "text/plain; charset=utf-8", status=413))
 
     async def get_response_async(self, request: Any) -> Any:
         return isolate(cross_origin_refusal(request) or await self._chain(request))

@@ -94,3 +94,15 @@ def test_back_button_does_not_pair_old_text_with_new_version(page, node):
     with page.expect_navigation():
         page.click("[name=_save]")
     assert node.client.data()["revisited"] == "theirs"
+
+
+def test_very_large_paste_is_explained_in_words(page, node):
+    visit = Visit(page.context.browser, node.port, storage_state=page.context.storage_state())
+    visit.silence_expected = True
+    form = visit.open("admin/gossip/entryrow/add/", live=False)
+    # Hide the field, because laying out this much text is slow.
+    form.locator("#id_value").evaluate("it => { it.hidden = true; it.value = '1'.repeat(5e6); }")
+    with form.expect_navigation():
+        form.click("[name=_save]")
+    assert form.inner_text("body").startswith("Nothing was saved, because the form is larger")
+    visit.close()

@@ -26,4 +26,5 @@ def hint(error: Exception) -> SafeString:
 
 def explain(error: Exception, prefix: str = "") -> SafeString:
     """Return `prefix`, the error's message and its advice as HTML."""
-    return format_html("{}. {}", in_line(f"{prefix}{error}").removesuffix("."), hint(error))
+    text = code_spans(in_line(str(error)).removesuffix("."))
+    return format_html("{}{}. {}", in_line(prefix), text, hint(error))

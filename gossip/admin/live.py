@@ -35,7 +35,7 @@ def all_members() -> list[MemberView]:
     """
     now = services.overview()
     if Problem.WORKER in now.problems:
-        raise services.Unavailable(now.problems[Problem.WORKER])
+        raise services.Unavailable(now.problems[Problem.WORKER].removeprefix("worker: "))
     # "absent" selects members that left and have since been dropped from the member list.
     return with_this_node(now.me, services.members("all") + services.members("absent"))
 

@@ -29,6 +29,7 @@ from gossip.dashboard.rows import STATUS_TEXTS, display_name
 from gossip.models import PeerRow
 from gossip.services import dispatch
 from gossip.utils.escaping import in_line, literal, visible
+from gossip.utils.markup import code_spans
 
 FORGET_AT_ONCE: Final = 500
 """The maximum number of members that one "Forget members" form lists.
@@ -218,7 +219,7 @@ class MemberAdmin(MemoryListAdmin):
             try:
                 services.forget(node_id)
             except (services.UnknownMember, services.ForgetRefused) as error:
-                messages.error(request, in_line(str(error)))
+                messages.error(request, code_spans(in_line(str(error))))
             except GossipError as error:
                 # The node is down or isn't responding, so skip the remaining members. Each further
                 # attempt could wait for a timeout.
@@ -262,7 +263,9 @@ def _recent_events(node_id: str) -> list[tuple[str, str]]:
     except services.Unavailable:
         return [("Events", "unknown, because the node's worker isn't responding")]
     lines = map(summaries.line, records[:RECENT_EVENTS])
-    return [(it.clock, with_note(it.text, it.detail)) for it in lines] or [("Events", "none")]
+    return [(it.clock, with_note(it.text, code_spans(it.detail))) for it in lines] or [
+        ("Events", "none")
+    ]
 
 
 def _stored_members() -> list[tuple[str, str, str]]:

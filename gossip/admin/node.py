@@ -20,6 +20,7 @@ from gossip.dashboard import facts, rows, summaries, texts
 from gossip.dashboard.facts import Fact
 from gossip.models import NodeRow
 from gossip.utils.escaping import in_line
+from gossip.utils.markup import code_spans
 
 
 class NodeAdmin(ReadOnlyAdmin):
@@ -84,8 +85,8 @@ def _health(health: services.Health) -> Iterator[tuple[str, str]]:
     if all(explanation != head.word for _, explanation in reasons):
         reasons.insert(0, ("", head.word))
     for reason, explanation in reasons:
-        lines = [format_html("<code>{}</code>", in_line(reason))] if reason else []
-        lines.append(format_html("{}", explanation.meaning))
+        lines = [format_html("<code>{}</code>", in_line(reason).replace("`", ""))] if reason else []
+        lines.append(code_spans(explanation.meaning))
         if explanation.advice:
             lines.append(format_html("<strong>What to do:</strong> {}", explanation.advice))
         yield explanation.title, format_html_join("", "<div>{}</div>", zip(lines))

@@ -88,7 +88,7 @@ def test_member_pages_show_no_cached_status_without_worker(client: Client, fake:
     for path in MEMBERS, f"{MEMBERS}0xa/change/", FORGET:
         response = client.get(path)
         assert response.status_code == 503
-        assert "no answer" in response.text
+        assert "There is nothing to show: no answer." in response.text
 
 
 def test_member_list_sorts_versions_by_number(client: Client, fake: FakeNode) -> None:
@@ -133,7 +133,7 @@ def test_rejected_write_shows_message_as_text_and_hint_for_full_disk(
     fake.refusal = WriteRefused("journal", "<b>`x`</b>: database or disk is full")
     form = {"key": "k", "value": "1", "seen": "0"}
     page = client.post("/admin/gossip/entryrow/add/", form).content.decode()
-    assert "&lt;b&gt;`x`&lt;/b&gt;: database or disk is full. " in page
+    assert "&lt;b&gt;<code>x</code>&lt;/b&gt;: database or disk is full. " in page
     assert hint_for("journal", "database or disk is full") in unescape(page)
 
 
@@ -270,7 +270,28 @@ def test_pages_show_one_health_warning_unless_node_is_healthy_or_standalone(
     for _ in range(2):
         shown = re.findall(r'"warning">This node is (.*?)\.', client.get(path).text)
         assert shown == ([warning] if warning else [])
-    assert "This node is" not in client.get("/admin/").text
+
+
+@pytest.mark.parametrize(("embedded", "count"), [(False, 1), (True, 0)])
+def test_index_shows_health_warning_on_standalone_node(client, fake, settings, embedded, count):
+    client.get(MEMBERS)
+    settings.GOSSIP = replace(settings.GOSSIP, embedded=embedded)
+    fake.set_overview(reasons=("clock: far off",))
+    assert client.get("/admin/").text.count("Clocks differ") == count
+    client.force_login(User.objects.create(username="other", is_staff=True))
+    assert "Clocks differ" not in client.get("/admin/").text
+
+
+def test_mistyped_url_shows_admin_page(client):
+    response = client.get("/admin/gossip/entries/")
+    assert (response.status_code, link(response, "Home")) == (404, "/admin/")
+
+
+def test_rejected_admin_request_shows_html(client, settings):
+    settings.DATA_UPLOAD_MAX_MEMORY_SIZE = 100
+    response = client.post(f"{ENTRIES}add/", {"key": "k", "value": "1" * 200})
+    assert response.status_code == 400
+    assert response["Content-Type"].startswith("text/html")
 
 
 def test_login_page_explains_how_to_create_first_user() -> None:

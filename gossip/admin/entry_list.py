@@ -2,7 +2,7 @@
 
 from contextlib import suppress
 from copy import copy
-from typing import Any, Final, Self
+from typing import Any, Final
 
 from django.contrib import admin, messages
 from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME, ActionForm
@@ -43,10 +43,8 @@ class EntryList(ChangeList):
             messages.warning(request, f"Keys may be missing: {NOT_CAUGHT_UP}.")
         try:
             # Spaces around the text are usually an accident, but a key can contain them.
-            exact, stripped = literal(self.query), literal(self.query.strip())
-            prefixes = changelist.case_variants(exact)
-            if not prefixes and stripped != exact:
-                prefixes = changelist.case_variants(stripped)
+            prefixes = changelist.case_variants(literal(self.query))
+            prefixes = prefixes or changelist.case_variants(literal(self.query.strip()))
         except changelist.TooManyCaseVariants:
             messages.warning(
                 request, "This search is case-sensitive, because too many keys differ only in case."
@@ -81,26 +79,18 @@ class EntryList(ChangeList):
             return None
         return super().get_ordering_field(field_name)
 
-    def for_search(self) -> Self:
-        """Return a copy without the position, so that a new search starts at the first key."""
-        page = copy(self)
-        page.params, page.filter_params = dict(self.params), dict(self.filter_params)
-        for name in "key__gt", "key__lt":
-            page.params.pop(name, None)
-            page.filter_params.pop(name, None)
-        return page
-
-    def for_actions(self) -> Self:
-        """Return a copy that counts only this page, so that Django doesn't offer "Select all"."""
-        page = copy(self)
-        page.result_count = len(self.result_list)
-        return page
-
-    def for_footer(self) -> Any:
-        """Return a copy that doesn't present `MAX_ROWS` as the number of entries."""
-        page: Any = copy(self)
-        page.result_count = f"More than {MAX_ROWS:,}" if self.is_truncated else self.result_count
-        return page
+    def parts(self) -> dict[str, Any]:
+        """Return a copy of the list for each part of the page that Django would get wrong."""
+        search, table = copy(self), copy(self)
+        footer: Any = copy(self)
+        # A new search starts at the first key.
+        kept = [name for name in self.params if name not in {"key__gt", "key__lt"}]
+        search.params = {name: self.params[name] for name in kept}
+        search.filter_params = {name: self.filter_params[name] for name in kept}
+        # Django offers "Select all" if it counts more results than the page has.
+        table.result_count = len(self.result_list)
+        footer.result_count = f"More than {MAX_ROWS:,}" if self.is_truncated else self.result_count
+        return {"search": search, "table": table, "footer": footer}
 
 
 class EntryActionForm(ActionForm):

@@ -11,7 +11,6 @@ from django.http import HttpRequest
 from gossip import services
 from gossip.admin.read_only import MemoryListAdmin, column, with_note
 from gossip.dashboard import summaries
-from gossip.utils.markup import code_spans
 
 
 class HistoryAdmin(MemoryListAdmin):
@@ -46,9 +45,6 @@ class HistoryAdmin(MemoryListAdmin):
     def rows(self, _request: HttpRequest, items: Iterable[summaries.HistoryLine]) -> list[Model]:
         """Return a row for each event."""
         return [
-            self.row(
-                it.number,
-                facts={"When": it.clock, "What": with_note(it.text, code_spans(it.detail))},
-            )
+            self.row(it.number, facts={"When": it.clock, "What": with_note(it.text, it.detail)})
             for it in items
         ]

@@ -263,9 +263,7 @@ def _recent_events(node_id: str) -> list[tuple[str, str]]:
     except services.Unavailable:
         return [("Events", "unknown, because the node's worker isn't responding")]
     lines = map(summaries.line, records[:RECENT_EVENTS])
-    return [(it.clock, with_note(it.text, code_spans(it.detail))) for it in lines] or [
-        ("Events", "none")
-    ]
+    return [(it.clock, with_note(it.text, it.detail)) for it in lines] or [("Events", "none")]
 
 
 def _stored_members() -> list[tuple[str, str, str]]:

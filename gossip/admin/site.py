@@ -13,9 +13,8 @@ from django.contrib.admin import AdminSite, autodiscover
 from django.contrib.auth import get_user_model
 from django.contrib.auth.decorators import login_not_required
 from django.db import DatabaseError
-from django.http import Http404, HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
-from django.template.response import TemplateResponse
 from django.urls import URLPattern, URLResolver
 from django.utils.decorators import method_decorator
 from django.utils.html import format_html
@@ -62,12 +61,7 @@ class NodeAdminSite(AdminSite):
                 bool(request.user)
             except DatabaseError as error:
                 return sessions.unavailable("log in", error)
-            try:
-                return checked(request, *args, **kwargs)
-            except Http404:
-                request.current_app = self.name
-                context = self.each_context(request)
-                return TemplateResponse(request, "admin/404.html", context, status=404)
+            return checked(request, *args, **kwargs)
 
         return same_origin_only(cast("View", with_session))
 

@@ -36,6 +36,8 @@ class ProjectHandler(ASGIHandler):
     """Django's handler with a limit on the size of request bodies, for the project's own views."""
 
     request_class: type[CheckedRequest] = CheckedRequest
+    too_large = ""
+    """The text that replaces the JSON error for an oversized body. `{}` stands for the limit."""
 
     def __init__(self, chain: GetResponse, budget: UploadBudget) -> None:
         """Create a handler that passes each request to `chain`, the middleware and the views."""
@@ -65,14 +67,12 @@ class ProjectHandler(ASGIHandler):
                 if not responded:
                     await self.send_response(handler.stopping(scope), send)
                 raise
-            if upload.refused is not None:
-                refused = self._refusal(upload.refused)
+            if (refused := upload.refused) is not None:
+                if self.too_large and refused.status_code == HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
+                    text = self.too_large.format(max_body())
+                    refused = HttpResponse(text, "text/plain", status=refused.status_code)
                 add_cors_headers(bare_request(scope), refused)
                 await self.send_response(refused, upload.sender(refused, send))
-
-    def _refusal(self, response: HttpResponseBase) -> HttpResponseBase:
-        """Return the response to send for a request whose upload ended with this error."""
-        return response
 
     def _upload(self, scope: Scope, receive: Receive) -> Upload:
         return Upload(scope, receive, max_body(), self._budget)
@@ -205,15 +205,7 @@ class AdminHandler(_QueuedHandler):
     """
 
     request_class = AdminRequest
-
-    def _refusal(self, response: HttpResponseBase) -> HttpResponseBase:
-        if response.status_code != HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
-            return response
-        text = (
-            f"Nothing was saved, because the form is larger than {max_body():,} bytes."
-            " Go back, and enter a shorter value."
-        )
-        return isolate(HttpResponse(text, "text/plain; charset=utf-8", status=413))
+    too_large = "Nothing was saved, because the form is larger than {:,} bytes. Shorten the value."
 
     async def get_response_async(self, request: Any) -> Any:
         return isolate(cross_origin_refusal(request) or await self._chain(request))

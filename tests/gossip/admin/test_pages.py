@@ -282,9 +282,10 @@ def test_index_shows_health_warning_on_standalone_node(client, fake, settings, e
     assert "Clocks differ" not in client.get("/admin/").text
 
 
-def test_mistyped_url_shows_admin_page(client):
+def test_mistyped_url_shows_html(client):
     response = client.get("/admin/gossip/entries/")
-    assert (response.status_code, link(response, "Home")) == (404, "/admin/")
+    assert response.status_code == 404
+    assert "<h1>Not Found</h1>" in response.text
 
 
 def test_rejected_admin_request_shows_html(client, settings):

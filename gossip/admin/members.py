@@ -208,13 +208,7 @@ class MemberAdmin(MemoryListAdmin):
         )
 
     def _forget(self, request: HttpRequest, node_ids: list[str]) -> None:
-        try:
-            # Stop here without a worker, because `forget()` would go by the cached statuses.
-            names = {view.node_id: display_name(view.record) for view in live.all_members()}
-        except live.NO_NODE as error:
-            messages.error(request, explain(error))
-            return
-        forgotten = {}
+        names, forgotten = live.member_names(), {}
         for node_id in node_ids:
             try:
                 services.forget(node_id)

@@ -82,13 +82,14 @@ def _health(health: services.Health) -> Iterator[tuple[str, str]]:
     reasons = [(reason, texts.explain_reason(reason)) for reason in health.reasons]
     # Also explain the summary next to the status, unless one of the health reasons already does.
     # For example, a suspected member appears in the summary but not in `health.reasons`.
-    if all(explanation != head.word for _, explanation in reasons):
+    if all(explanation.name != head.word.name for _, explanation in reasons):
         reasons.insert(0, ("", head.word))
     for reason, explanation in reasons:
         lines = [format_html("<code>{}</code>", in_line(reason).replace("`", ""))] if reason else []
         lines.append(code_spans(explanation.meaning))
-        if explanation.advice:
-            lines.append(format_html("<strong>What to do:</strong> {}", explanation.advice))
+        # The headline's advice is more specific, because it names the lost members.
+        if advice := (head.word if explanation.name == head.word.name else explanation).advice:
+            lines.append(format_html("<strong>What to do:</strong> {}", advice))
         yield explanation.title, format_html_join("", "<div>{}</div>", zip(lines))
 
 

@@ -11,7 +11,7 @@ from typing import Any, Final, SupportsIndex, cast
 import msgspec
 from django.utils.functional import Promise
 
-from gossip.core.errors import EntryFault, WriteUnanswered
+from gossip.core.errors import EntryFault, Unavailable, WriteUnanswered
 from gossip.core.health import Mark as Mark  # noqa: PLC0414  # for the interfaces
 from gossip.core.health import Problem, by_kind
 from gossip.core.members.member import Status
@@ -665,7 +665,10 @@ def _parse_tag_filter(text: str) -> tuple[str, str | None]:
 
 
 async def _forget(node: NodeInterface, node_id: str) -> None:
-    if node_id == (await node.overview()).me.node_id:
+    if Problem.WORKER in (now := await node.overview()).problems:
+        # The cached members can't show whether this one is still connected.
+        raise Unavailable(now.problems[Problem.WORKER].removeprefix("worker: "))
+    if node_id == now.me.node_id:
         raise ForgetRefused(f"Member '{node_id}' is this node: stop it, and ask another one")
     wanted = MemberFilter(node_id=node_id)
     if not (views := await node.find_members(wanted) or wanted.select(await node.absent())):

@@ -19,7 +19,6 @@ from django.views.generic import RedirectView
 
 from gossip.admin.live import GossipAdmin
 from gossip.utils.escaping import literal
-from gossip.utils.markup import code_spans
 
 _LIST_PARAMETERS: Final = frozenset({"q", "o", "p", "e", "all", "only"})
 """The query parameters that a list page accepts, in addition to any that start with `_`.
@@ -55,7 +54,7 @@ def badge(status: str) -> str:
 
 def with_note(text: str, note: str) -> str:
     """Return the HTML of a text followed by a less prominent note."""
-    return format_html('{} <div class="quiet">{}</div>', text, code_spans(note))
+    return format_html('{} <div class="quiet">{}</div>', text, note)
 
 
 class ReadOnlyAdmin(GossipAdmin):

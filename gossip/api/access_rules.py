@@ -91,19 +91,11 @@ def authorize(request: HttpRequest, need: AccessLevel, node: NodeSettings) -> Ri
             if need is AccessLevel.LISTEN
             else _writer_rights(request, node)
         )
-    if need is AccessLevel.READ_ALL and rights.scope is not None and wants_page(request):
-        # A browser asks for another password only after a 401 response.
-        raise NotAuthenticated(f"Token '{rights.name}' has a scope: this needs a token without one")
     if need in _UNSCOPED:
         check_unscoped(rights)
     if need in _REQUIRED_RIGHTS and not any(map(rights.has, _REQUIRED_RIGHTS[need])):
         raise OutOfScope(f"Token '{rights.name}' lacks the right `{_REQUIRED_RIGHTS[need][0]}`")
     return rights
-
-
-def wants_page(request: HttpRequest) -> bool:
-    """Return whether a browser is opening the URL as a page."""
-    return "text/html" in request.headers.get("Accept", "")
 
 
 def rights_in_probe(request: HttpRequest, node: NodeSettings) -> Rights:

@@ -17,15 +17,8 @@ from django.http.response import HttpResponseBase
 from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 
 from gossip.api import policies
-from gossip.api.access_rules import (
-    OPEN_LEVELS,
-    READ_LEVELS,
-    AccessLevel,
-    authorize,
-    valid_token,
-    wants_page,
-)
-from gossip.api.exceptions import RETRY_AFTER
+from gossip.api.access_rules import OPEN_LEVELS, READ_LEVELS, AccessLevel, authorize, valid_token
+from gossip.api.exceptions import RETRY_AFTER, OutOfScope
 from gossip.api.middleware import NOT_LOCAL, NOT_LOCAL_HINT
 from gossip.api.responses import empty, failure, retry_response
 from gossip.api.scopes import RIGHTS
@@ -67,6 +60,9 @@ The value is a pair: the `RouteGuard` that allowed the request, and the node's s
 
 class RouteGuard:
     """The access check of one route. It looks at a request's method and headers, not its body."""
+
+    serves_page = False
+    """Whether people open the route in a browser, and should receive refusals as plain text."""
 
     def __init__(self, needs: Mapping[str, AccessLevel], headers: Mapping[str, str]) -> None:
         """Create a guard. `needs` maps each HTTP method to the access level that it requires.
@@ -133,7 +129,11 @@ class RouteGuard:
             }
             return self._refuse(request, 401, str(error), challenge)
         except PermissionDenied as error:
-            return self._refuse(request, 403, str(error), hint=getattr(error, "hint", ""))
+            # A browser asks for another password only after a 401 response.
+            asks_again = isinstance(error, OutOfScope) and self._shows_page(request)
+            challenge = {"WWW-Authenticate": BASIC_CHALLENGE} if asks_again else {}
+            status = 401 if asks_again else 403
+            return self._refuse(request, status, str(error), challenge, getattr(error, "hint", ""))
         except ConfigurationError:
             # The tokens file can't be loaded. This happens only in a Django site, which keeps
             # running when its node fails to start. The node's log has the details.
@@ -141,6 +141,9 @@ class RouteGuard:
             return retry_response(request, why) or self._refuse(request, 503, why, RETRY_AFTER)
         request.META[_ADMITTED] = self, node
         return None
+
+    def _shows_page(self, request: HttpRequest) -> bool:
+        return self.serves_page and "text/html" in request.headers.get("Accept", "")
 
     def _refuse(
         self,
@@ -154,7 +157,7 @@ class RouteGuard:
         reason = "forbidden" if status == 404 else ""
         headers = {**self._headers, **(headers or {})}
         refused = failure(status, why, headers=headers, reason=reason, hint=hint)
-        if self._needs.get("GET") is AccessLevel.READ_ALL and wants_page(request):
+        if self._shows_page(request):
             refused = HttpResponse(f"{why}\n{hint}", _PLAIN_TEXT, status, headers=headers)
         _keep_from_caches(refused)
         return empty(status, refused.headers) if request.method == "HEAD" else refused

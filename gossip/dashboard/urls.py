@@ -3,13 +3,17 @@
 from django.urls import path
 
 from gossip.api.access_rules import AccessLevel
-from gossip.api.permissions import guarded
+from gossip.api.permissions import RouteGuard, guarded
 from gossip.api.views.base import outside_transactions
 from gossip.dashboard import views
 
-_status = guarded(
-    views.status, {"GET": AccessLevel.READ_ALL, "OPTIONS": AccessLevel.NOTHING}, views.HEADERS
-)
+
+class _PageGuard(RouteGuard):
+    serves_page = True
+
+
+_NEEDS = {"GET": AccessLevel.READ_ALL, "OPTIONS": AccessLevel.NOTHING}
+_status = guarded(views.status, _NEEDS, views.HEADERS, _PageGuard)
 _help = guarded(views.help_page, {"GET": AccessLevel.READ}, views.HEADERS)
 _icon = guarded(views.icon, {"GET": AccessLevel.NOTHING})
 

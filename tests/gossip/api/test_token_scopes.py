@@ -275,3 +275,4 @@ async def test_browser_is_asked_for_another_token_if_status_page_needs_unscoped_
     assert (page.status_code, page.headers["WWW-Authenticate"].split()[0]) == (401, "Basic")
     assert page.text.startswith("Token 'shop' has a scope")
     assert (await shop.get("/")).status_code == 403
+    assert (await shop.get("/gossip/history", headers={"Accept": "text/html"})).status_code == 403

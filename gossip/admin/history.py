@@ -2,11 +2,13 @@
 
 from collections.abc import Iterable
 from copy import copy
+from html import unescape
 from typing import Any, ClassVar, cast
 
 from django.contrib.admin.views.main import ChangeList
 from django.db.models import Model
 from django.http import HttpRequest
+from django.utils.html import strip_tags
 
 from gossip import services
 from gossip.admin.read_only import MemoryListAdmin, column, with_note
@@ -40,7 +42,7 @@ class HistoryAdmin(MemoryListAdmin):
 
     def searched_texts(self, item: summaries.HistoryLine) -> Iterable[str]:
         """Return the event's description, details and time."""
-        return item.text, item.detail, item.clock
+        return item.text, unescape(strip_tags(item.detail)), item.clock
 
     def rows(self, _request: HttpRequest, items: Iterable[summaries.HistoryLine]) -> list[Model]:
         """Return a row for each event."""

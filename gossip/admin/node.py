@@ -1,13 +1,14 @@
 """The Node page of the admin. Most of its texts are shared with the status page."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from typing import Any
 
 from django.conf import settings
 from django.db.models import Model
 from django.http import HttpRequest, HttpResponse
-from django.urls import URLPattern
+from django.urls import NoReverseMatch, URLPattern
 from django.utils.html import format_html, format_html_join
 
 from gossip import services
@@ -62,7 +63,7 @@ class NodeAdmin(ReadOnlyAdmin):
         refused = [(it["words"], with_note(it["count"], it["reason"])) for it in facts.refused(now)]
         counters = facts.counters(now, services.watch_counts().watching)
         return [
-            fieldset("Health", _health(obj.health), "health"),
+            fieldset("Health", _health(obj.health, self.url), "health"),
             fieldset("Cluster", _cluster(now).items(), "half"),
             fieldset("This node", member_details(now.me).items(), "half"),
             fieldset("Gossip settings", _setting_fields(gossip, now), "half", "settings"),
@@ -75,7 +76,7 @@ class NodeAdmin(ReadOnlyAdmin):
         ]
 
 
-def _health(health: services.Health) -> Iterator[tuple[str, str]]:
+def _health(health: services.Health, url: Callable[[str], str]) -> Iterator[tuple[str, str]]:
     """Yield the health status, and then each reason with its explanation and remedy."""
     head = live.headline(health)
     yield "Status", format_html("{} {}", badge(health.status), head.text)
@@ -85,11 +86,14 @@ def _health(health: services.Health) -> Iterator[tuple[str, str]]:
     if all(explanation.name != head.word.name for _, explanation in reasons):
         reasons.insert(0, ("", head.word))
     for reason, explanation in reasons:
-        lines = [format_html("<code>{}</code>", in_line(reason).replace("`", ""))] if reason else []
+        lines = [format_html("<code>{}</code>", texts.as_html(in_line(reason)))] if reason else []
         lines.append(code_spans(explanation.meaning))
         # The headline's advice is more specific, because it names the lost members.
         if advice := (head.word if explanation.name == head.word.name else explanation).advice:
             lines.append(format_html("<strong>What to do:</strong> {}", advice))
+        if explanation.name == Problem.LOST:
+            with suppress(NoReverseMatch):  # A project may have unregistered the list of members.
+                lines.append(format_html('<a href="{}">Forget members</a>', url("forget")))
         yield explanation.title, format_html_join("", "<div>{}</div>", zip(lines))
 
 

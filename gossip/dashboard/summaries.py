@@ -2,17 +2,13 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
 from typing import Final, NamedTuple
 
-from django.conf import settings
 from django.template.defaultfilters import pluralize
-from django.urls import NoReverseMatch, reverse
-from django.utils.html import format_html
+from django.utils.html import escape, format_html
 
 from gossip.core.health import Problem
 from gossip.core.members.member_list import forget_command
-from gossip.core.members.record import PeerRecord
 from gossip.core.stats import MemberView
 from gossip.dashboard.rows import (
     STATUS_TEXTS,
@@ -93,6 +89,7 @@ class HistoryLine(NamedTuple):
     clock: str
     text: str
     detail: str
+    """The details of the event, as HTML."""
     trouble: bool
 
 
@@ -130,26 +127,17 @@ def _reason_headline(reason: str, began: Mapping[str, int]) -> Headline:
 def _silence_headline(silent: list[MemberView]) -> Headline:
     silent = sorted(silent, key=lambda view: view.silent_since or 0)
     lost = [view.record for view in silent if view.status == "lost"]
-    word = LOST._replace(advice=_advice_for_lost(lost)) if lost else SUSPECTED
+    word = LOST if lost else SUSPECTED
+    if len(lost) == 1:
+        # Name only a single member, because several lost members may share a name.
+        text = "Start the member again or, if it is gone for good, run <code>{}</code>."
+        word = LOST._replace(advice=format_html(text, in_line(forget_command(lost[0].called))))
     since, names = silent[0].silent_since, [display_name(view.record) for view in silent]
     status = " or ".join(dict.fromkeys(sorted((view.status for view in silent), reverse=True)))
     if len(names) == 1:
         return Headline(f"{names[0]} is {status}, silent", since, word, "warn")
     who = " and ".join(names) if len(names) <= MAX_NAMED else f"{len(names):,} members"
     return Headline(f"{who} are {status}, the first silent", since, word, "warn")
-
-
-def _advice_for_lost(lost: list[PeerRecord]) -> str:
-    advice = LOST.advice
-    if len(lost) <= MAX_NAMED:
-        text = "Start the member again or, if it is gone for good, run <code>{}</code>."
-        advice = format_html(text, in_line(forget_command(lost)))
-    # A site may keep the address of its admin secret, and `rungossip` doesn't serve that admin.
-    with suppress(NoReverseMatch):
-        if not settings.GOSSIP.embedded:
-            text = '{} You can also <a href="{}">forget members in the admin</a>.'
-            advice = format_html(text, advice, reverse("admin:gossip_forget"))
-    return advice
 
 
 def by_status(statuses: Iterable[str] | Mapping[str, int]) -> str:
@@ -162,8 +150,8 @@ def by_status(statuses: Iterable[str] | Mapping[str, int]) -> str:
 
 def line(record: Record) -> HistoryLine:
     text, detail = map(in_line, _describe(record))
-    if record.kind != "peer_updated":  # That event's detail is the user's own tags.
-        detail = code_spans(detail)
+    # The detail of `peer_updated` is the user's own tags, whose backticks must stay.
+    detail = escape(detail) if record.kind == "peer_updated" else code_spans(detail)
     trouble = record.kind in PROBLEM_KINDS or bool(record.kind == "started" and record.detail)
     return HistoryLine(record.number, iso(record.at), moment(record.at), text, detail, trouble)
 

@@ -84,5 +84,5 @@ def explain_reason(reason: str) -> Explanation:
 
 
 def as_html(reason: str) -> str:
-    """Mark the commands in a health reason as code, unless the reason lists the users' keys."""
-    return reason if reason.startswith("damaged:") else code_spans(reason)
+    """Mark the commands in a health reason as code, unless it lists keys or members' names."""
+    return reason if reason.startswith(("damaged:", "lost:")) else code_spans(reason)

@@ -2,7 +2,7 @@
 
 import shlex
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, ValuesView
+from collections.abc import Callable, Iterator, ValuesView
 from datetime import UTC, datetime
 from itertools import pairwise
 from math import inf
@@ -289,7 +289,7 @@ class MemberList:
                 kind = NoticeKind.PEER_REMOVED
                 detail = (
                     f"{_describe_failure(why, url)} Start the member again or, if it is gone for"
-                    f" good, remove it with `{forget_command([member.record])}`."
+                    f" good, remove it with `{forget_command(node_id)}`."
                 )
         self._context.emit(Notice(kind, node_id, detail, member.record.called, member.record.tags))
 
@@ -326,11 +326,9 @@ def _describe_failure(why: str, url: str) -> str:
     return f"{why[0].upper()}{why[1:]} ({url})."
 
 
-def forget_command(records: Iterable[PeerRecord]) -> str:
-    """Return the shell command that forgets these members."""
-    names = [record.called for record in records]
-    end_of_options = ["--"] if any(name.startswith("-") for name in names) else []
-    return shlex.join(["gossipnode", "forget", *end_of_options, *names])
+def forget_command(member: str) -> str:
+    """Return the shell command that forgets the member with this ID or name."""
+    return f"gossipnode forget {'-- ' if member.startswith('-') else ''}{shlex.quote(member)}"
 
 
 def _describe_lost(member: Member) -> str:

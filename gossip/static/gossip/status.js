@@ -101,6 +101,7 @@ async function keepDrafts(fresh) {
       found.dataset.kept = "elsewhere";
     } else {
       kept.dataset.own = "";
+      if (row.dataset.kept !== "missing") form.querySelector(".said").textContent = "";
       row.dataset.kept = "missing";
       Object.assign(form.dataset, { tag: "", href: form.dataset.href.split("?")[0] });
     }
@@ -220,7 +221,7 @@ async function save(form, removes, tag = form.dataset.draft ?? form.dataset.tag)
   if (answer?.ok && removes) form.reset();
   if (answer?.ok || answer?.status === 412) await look(); // Fetch the current value and its version.
   lock(form, false);
-  if (answer?.status === 401 || (token && told?.reason === "forbidden")) return ask(explain(told) ?? "");
+  if (answer?.status === 401 || (token && told?.reason === "forbidden")) return ask(told?.message.replaceAll("`", "") ?? "");
   if (token) sessionStorage.setItem(TOKEN, token);
   if (answer?.ok) {
     form.reset(); // Otherwise, the field would keep the typed text even if the value changes later.
@@ -245,7 +246,7 @@ function conflict({ dataset: { href, tag } }, removes) {
 
 // Return an error's message followed by its hint, or undefined if the node sent no error.
 function explain(error) {
-  return error?.hint ? `${error.message.replace(/\.$/, "")}. ${error.hint}` : error?.message;
+  return error?.hint ? `${error.message.replace(/\.$/, "")}. ${error.hint.replaceAll("`", "")}` : error?.message;
 }
 
 function askForToken(said, why, retry) {

@@ -217,6 +217,25 @@ def test_history_trouble_filter_shows_only_problem_events(client: Client, fake: 
     assert "node3 joined" not in page
 
 
+def test_history_shows_commands_as_code_and_tags_unchanged(client, fake):
+    fake.past.add(1, "peer_removed", "0xa", "node3", "it's gone: run `forget`")
+    fake.past.add(2, "peer_updated", "0xa", "node3", "job=`date`<b>")
+    page = client.get(HISTORY).text
+    assert "it&#x27;s gone: run <code>forget</code>" in page
+    assert "job=`date`&lt;b&gt;" in page
+    found = ["is lost" in client.get(HISTORY, {"q": text}).text for text in ("it's", "code")]
+    assert found == [True, False]
+
+
+def test_node_page_names_lost_member_and_links_to_forget_page(client, fake):
+    fake.know("0xa", "lost", name="zulu")
+    fake.views = [msgspec.structs.replace(fake.views[0], silent_since=1)]
+    fake.set_overview(reasons=("lost: zulu since 06:02",))
+    page = client.get(NODE, follow=True).text
+    assert page.count("<code>gossipnode forget zulu</code>") == 1
+    assert f'<a href="{MEMBERS}now/members/forget/">Forget members</a>' in page
+
+
 def test_member_page_shows_history_only_with_permission(client: Client, fake: FakeNode) -> None:
     fake.know("a/..", "lost", name="<b>zulu")
     fake.past.add(1, "peer_removed", "a/..", "zulu")

@@ -169,6 +169,13 @@ async def test_advice_for_lost_member_names_it_and_links_to_admin(client, fake, 
     assert f'href="{reverse("admin:gossip_forget")}"' in text
 
 
+async def test_advice_does_not_name_lost_members_that_may_share_a_name(client, fake):
+    for node_id in "0xa", "0xb":
+        fake.know(node_id, "lost", name="twin")
+        fake.views[-1] = msgspec.structs.replace(fake.views[-1], silent_since=SILENT)
+    assert "<code>gossipnode forget --lost</code>" in await page(client)
+
+
 @pytest.mark.parametrize("view", ["overview", "members", "services"])
 async def test_statuses_are_unknown_without_worker(client, fake, view):
     fake.know("0xa", "active", tags={"role": "web"})

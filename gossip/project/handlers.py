@@ -70,7 +70,8 @@ class ProjectHandler(ASGIHandler):
             if (refused := upload.refused) is not None:
                 if self.too_large and refused.status_code == HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
                     text = self.too_large.format(max_body())
-                    refused = HttpResponse(text, "text/plain", status=refused.status_code)
+                    headers = {"Content-Type": "text/plain", "Content-Length": len(text)}
+                    refused = HttpResponse(text, status=413, headers={**refused.headers, **headers})
                 add_cors_headers(bare_request(scope), refused)
                 await self.send_response(refused, upload.sender(refused, send))
 

@@ -48,7 +48,7 @@ async def test_oversized_body_is_rejected_with_413() -> None:
     answer = await ask(long_path(ApiHandler()), scope("POST", LOGIN), body)
     assert answer.status == 413
     assert answer.headers["connection"] == "close"
-    assert b"larger than 2621440 bytes: see DATA_UPLOAD_MAX_MEMORY_SIZE" in answer.body
+    assert b"the form is larger than 2,621,440 bytes" in answer.body
 
 
 async def test_write_cancelled_by_server_shutdown_returns_503(monkeypatch):

@@ -75,7 +75,7 @@ OF_THE_NODE: dict[str, set[str]] = {
         "gossip.utils.posix",
         # Only `import` and `export` load these.
         *("gossip.core", "gossip.formats", "gossip.management.terminating"),
-        "gossip.management.transfer",
+        *("gossip.conf.dotenv", "gossip.management.transfer"),
         "gossipnode.client",
         *("django.core.management", "rich", "typer"),
     },

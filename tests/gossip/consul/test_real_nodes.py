@@ -185,9 +185,11 @@ def test_thousand_blocking_queries_cost_about_as_much_as_thousand_watchers(tmp_p
 def test_memory_stays_near_limit_with_thousand_different_key_listing_requests(
     tmp_path: Path,
 ) -> None:
-    def is_full() -> bool:
-        # Use a long timeout, because the node may first build the other clients' listings.
-        return Client(node.port, timeout=120).get("/v1/kv/?recurse").status == 503
+    def was_refused(client: socket.socket) -> bool:
+        # Only peek, because reading a listing would free the node's memory.
+        with suppress(BlockingIOError, ConnectionError):
+            return client.recv(12, socket.MSG_PEEK) == b"HTTP/1.1 503"
+        return False
 
     raise_limit()
     with NodeProcess(free_port(), tmp_path / "node") as node, ExitStack() as crowd:
@@ -196,10 +198,14 @@ def test_memory_stays_near_limit_with_thousand_different_key_listing_requests(
             body = json.dumps({"writes": writes}).encode()
             assert node.client.request("POST", "/gossip/batch", body).status == 200
         before = node.resident()
+        clients = []
         for number in range(1_000):
             request = get(f"/v1/kv/?recurse&separator={number}".encode())
-            crowd.enter_context(connect(node.port, request))
-        eventually(is_full)
+            clients.append(crowd.enter_context(connect(node.port, request)))
+            clients[-1].setblocking(False)
+        # Ask the crowd itself whether the limit was reached. A later request may fit again, because
+        # listings that fail together free their memory, and stalled clients are disconnected.
+        eventually(lambda: any(map(was_refused, clients)))
         # Wait for the node, since the first 503 may come before it has accepted all connections.
         wait_until_idle(node)
         # Allow 45 KB per connection, since rejected clients use memory that `MAX_HELD_BYTES`

@@ -10,6 +10,7 @@ from math import ceil
 
 from msgspec.structs import replace
 
+from gossip.core.limits import Limits
 from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
 from gossip.sim.cluster import Cluster, name_of, url_of
 from gossip.sim.conditions import Conditions
@@ -99,8 +100,15 @@ class Trial:
             [host.config for host in self.cluster.hosts.values()]
         )
         self.judge = MemberJudge(self.cluster.world.history, self.deadlines)
+        # A partial mesh has members that aren't connected, and so are at least two hops apart.
+        self.judge.hop_limit_too_low = size > Limits().full_mesh + 1 and self.limits_hops_below(2)
         self.cluster.world.noticed = self.judge.noticed
         self.cluster.world.trace.enabled = False
+
+    def limits_hops_below(self, distance: int) -> bool:
+        """Return True if any node has a `GOSSIP_MAX_TTL` that is lower than `distance`."""
+        configs = (host.config for host in self.cluster.hosts.values())
+        return any(config.max_ttl_is_set and config.max_ttl < distance for config in configs)
 
     def start(self, name: str) -> None:
         self.judge.started(name, self.cluster.hosts[name].config.node_id)
@@ -197,10 +205,7 @@ def _two_sites(trial: Trial) -> None:
     for name in west[1:]:
         host = cluster.hosts[name]
         host.config = replace(host.config, bootstrap=(url_of(far),))
-    trial.judge.hop_limit_too_low = any(
-        host.config.max_ttl_is_set and host.config.max_ttl < _HOPS_BETWEEN_SITES
-        for host in cluster.hosts.values()
-    )
+    trial.judge.hop_limit_too_low = trial.limits_hops_below(_HOPS_BETWEEN_SITES)
     # Don't record these partitions in the history, so that the checker doesn't accept them as a
     # reason for suspicions.
     cluster.world.network.partition(set(east) - {near}, west, reset=False)

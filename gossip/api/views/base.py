@@ -117,10 +117,7 @@ class NodeView(APIView):
             listing = self.lists_keys and request.method in {"GET", "HEAD"}
             if stale := mark(listing=listing):
                 # Convert the enum to a plain `str`, because WSGI rejects subclasses of `str`.
-                response.headers[STALE] = str(stale)
-        if STALE in response.headers or "Age" in response.headers:
-            # A later 304 couldn't remove these headers from a browser's copy (RFC 9111, 3.2).
-            response.headers.setdefault("Cache-Control", "no-store")
+                _flag_as_outdated(response, STALE, str(stale))
         if request.method == "HEAD":
             return empty(response.status_code, response.headers)
         return response
@@ -155,8 +152,11 @@ class NodeView(APIView):
         """Select the JSON renderer, whatever the `Accept` header says."""
         return _RENDERER, _RENDERER.media_type
 
-    def perform_authentication(self, request: Request) -> None:
-        """Skip DRF's authentication, which would require `django.contrib.auth` to be installed."""
+    def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
+        """Skip DRF's checks before a handler, because `RouteGuard` has authorized the request.
+
+        DRF's authentication would also require `django.contrib.auth` to be installed.
+        """
 
     def get_exception_handler(self) -> Callable[..., HttpResponse | None]:
         return exception_handler
@@ -197,4 +197,13 @@ def _add_age(response: HttpResponseBase) -> None:
     """
     age = services.stale_for()
     if age > MAX_FRESH_AGE:
-        response.headers["Age"] = str(int(age))
+        _flag_as_outdated(response, "Age", str(int(age)))
+
+
+def _flag_as_outdated(response: HttpResponseBase, header: str, value: str) -> None:
+    """Add a header that warns of old data, and keep the response out of caches.
+
+    A later 304 response couldn't remove the header from a browser's copy (RFC 9111, 3.2).
+    """
+    response.headers[header] = value
+    response.headers.setdefault("Cache-Control", "no-store")

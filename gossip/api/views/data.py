@@ -102,10 +102,11 @@ class KeyView(NodeView):
         if entry is None or entry.raw is None:
             status = 200 if settings.GOSSIP.compat_missing_200 else 404
             return failure(status, str(services.UnknownKey(name)), reason="missing-key")
-        headers = {"ETag": f'"{entry.tag}"'}
+        tag = entry.tag
+        headers = {"ETag": f'"{tag}"'}
         if entry.expires_at is not None:
             headers["Expires-At"] = str(entry.expires_at)
-        if _is_not_modified(request, entry.tag):
+        if _is_not_modified(request, tag):
             return empty(304, headers)
         return success(headers=headers, data=msgspec.Raw(entry.raw))
 

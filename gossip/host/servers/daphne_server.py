@@ -137,8 +137,9 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
 
     def log_action(self, protocol: str, action: str, details: dict[str, Any]) -> None:
         """Write a line of the access log, without the token that older Consul clients send."""
-        path = re.sub(r"(?<=[?&]token=)[^&]+", HIDDEN, details["path"])
-        super().log_action(protocol, action, details | {"path": path})
+        if "token=" in (path := details["path"]):
+            details = details | {"path": re.sub(r"(?<=[?&]token=)[^&]+", HIDDEN, path)}
+        super().log_action(protocol, action, details)
 
     async def handle_reply(self, protocol: Any, message: Message) -> None:
         """Send an ASGI message once the send buffer has room. `websocket.close` doesn't wait."""

@@ -299,7 +299,7 @@ def test_heartbeats_go_to_every_peer_at_their_interval(first: Client, joined: An
 
 
 @with_short_intervals
-def test_heartbeat_count_increases_for_peer_that_only_answers_pings(first: Client) -> None:
+def test_heartbeat_count_increases_for_peer_with_longer_heartbeat_interval(first: Client) -> None:
     with native(first, "modest") as peer:
         before = listed(first)["modest"]
         for _ in range(4):

@@ -6,6 +6,7 @@ import httpx
 import msgspec
 import pytest
 
+from gossip import __version__
 from gossip.core.legacy.state_sync import OWN_RECORD
 from tests.support.fakes.fake_node import NOW, FakeNode
 
@@ -44,6 +45,7 @@ async def test_the_list_of_peers_begins_with_this_node(
         "version",
         "heartbeatCount",
         "tags",
+        "software",
     ]
     assert (me["nodeId"], me["status"], me["heartbeatCount"]) == ("0xme", "active", 3)
     assert me["lastSeen"] == SEEN
@@ -55,10 +57,11 @@ async def test_the_list_of_peers_begins_with_this_node(
         "status": "active",
         "lastSeen": SEEN,
         "region": "local",
-        "capabilities": ["gx1"],
+        "capabilities": ["gx2", "post1", "keep1", "eager1", "mesh64"],
         "version": "1.0.0",
         "heartbeatCount": 7,
         "tags": {},
+        "software": __version__,
     }
 
 
@@ -112,7 +115,7 @@ async def test_the_deprecated_list_of_peers_omits_this_node(client: httpx.AsyncC
                 "status": "active",
                 "lastSeen": SEEN,
                 "region": "local",
-                "capabilities": ["gx1"],
+                "capabilities": ["gx2", "post1", "keep1", "eager1", "mesh64"],
                 "version": "1.0.0",
             }
         ],

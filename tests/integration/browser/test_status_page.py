@@ -105,7 +105,7 @@ def test_new_peer_with_html_in_name_appears_escaped(browser: Browser, node: Node
     page = visited.open("?view=members")
     name = HOSTILE.replace("\0", "")
     with dialed(node.port, name) as peer:
-        peer.join(region=name, version=name)
+        peer.join(region=name, version=name, software=name)
         row = page.locator("#members tr").filter(has_text="onerror")
         expect(row.locator(".badge")).to_have_text("active")
         expect(row).to_contain_text("<script>alert(2)</script>")

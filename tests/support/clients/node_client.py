@@ -14,9 +14,15 @@ from django.utils.datastructures import CaseInsensitiveMapping
 from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import ClientConnection, connect
 
-from gossip.core.members.record import NATIVE, PeerRecord
+from gossip import __version__
+from gossip.core.members.record import PeerRecord
 from tests.support.core.frames import key_of, row, wire
 from tests.support.waiting import DEADLINE
+
+CAPABILITIES = ("gx2", "post1", "keep1", "eager1", "mesh64")
+"""The capabilities that a real node announces."""
+HEARTBEAT = 10_000
+"""The default heartbeat interval, in milliseconds."""
 
 _message_ids = itertools.count(1)
 _encode = msgspec.json.Encoder().encode
@@ -181,10 +187,17 @@ class Peer:
         self.send_raw(frame(kind, data, self.node_id, **envelope))
 
     def join(self, **fields: object) -> None:
-        """Send a `join` as a native node. By default, it advertises no URL."""
-        data = {"nodeId": self.node_id, "capabilities": [NATIVE], **fields}
-        signed = {"nodeKey": key_of(self.node_id).public, "incarnation": time.time_ns() // 10**6}
-        self.row = row(msgspec.convert(data | signed, PeerRecord))
+        """Send a `join` as a native node without a cluster key. By default, it has no URL."""
+        data = {"nodeId": self.node_id, "capabilities": CAPABILITIES, **fields}
+        now = time.time_ns() // 10**6
+        signed = {
+            "nodeKey": key_of(self.node_id).public,
+            "software": __version__,
+            "heartbeat": HEARTBEAT,
+            "incarnation": now,
+            "started": now,
+        }
+        self.row = row(msgspec.convert(signed | data, PeerRecord))
         self.send("join", data | {"row": wire(self.row)})
 
     def send_raw(self, message: str | bytes) -> None:

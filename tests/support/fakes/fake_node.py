@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 
 import msgspec
 
+from gossip import __version__
 from gossip.core.errors import GossipError, Unavailable, Unsure, WriteRefused
 from gossip.core.events import KEEP_EXPIRY, Copies, KeyWrite
 from gossip.core.members.record import PeerRecord
@@ -25,6 +26,7 @@ from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
 from gossip.runtime.write_queue import Written
 from gossip.testing.resettable import with_member_counts
+from tests.support.clients.node_client import CAPABILITIES, HEARTBEAT
 from tests.support.fakes.runtime_fakes import overview, vitals
 
 NOW = 1_795_327_401_824
@@ -35,8 +37,10 @@ ME = PeerRecord(
     gossip_endpoint="ws://localhost:3001/ws",
     api_endpoint="http://localhost:3001",
     region="local",
-    capabilities=("gx1",),
+    capabilities=CAPABILITIES,
     version="1.0.0",
+    software=__version__,
+    heartbeat=HEARTBEAT,
     last_seen=NOW,
 )
 

@@ -91,9 +91,9 @@ def test_heartbeat_count_of_peer_ignores_messages_other_than_heartbeats() -> Non
     assert subject.node.members()[0].heartbeat_count == 1
 
 
-def test_heartbeat_count_of_peer_on_older_release_increases_only_when_it_responds() -> None:
+def test_heartbeat_count_of_peer_with_longer_interval_increases_only_when_it_responds() -> None:
     subject = Subject(**PATIENT)
-    subject.joined(1, "a")
+    subject.joined(1, "a", heartbeat=60_000)
     subject.wait(20)
     assert subject.node.members()[0].heartbeat_count == 0
     for _ in range(2):

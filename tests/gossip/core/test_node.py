@@ -63,8 +63,8 @@ def test_stopping_node_pushes_last_writes_before_announcing_departure() -> None:
     subject.write("k", b"1")
     effects = subject.handle(StopRequested())
     assert pushed(effects, 1) == ["k"]
-    assert kinds(effects, 1) == kinds(effects, 2) == ["gossip", "rows"]
-    [ours] = sent(effects, 1)[-1]["data"]["entries"]
+    assert kinds(effects, 1) == kinds(effects, 2) == ["gossip", "leave"]
+    ours = sent(effects, 1)[-1]["data"]["row"]
     assert (ours["key"], ours["expiresAt"]) == (ME, subject.wall + GONE)
     assert verdict(ours) == (WALL + 1, 0)
     assert closed(effects) == {1: 1000, 2: 1000}
@@ -73,7 +73,7 @@ def test_stopping_node_pushes_last_writes_before_announcing_departure() -> None:
 def test_stopping_node_announces_departure_in_format_that_each_peer_understands() -> None:
     subject = Subject()
     subject.joined(1, "a", heartbeat=10_000)
-    subject.joined(2, "earlier")
+    subject.joined(2, "earlier", heartbeat=0)
     subject.wait(1.0)
     effects = subject.handle(StopRequested())
     assert (kinds(effects, 1), kinds(effects, 2)) == (["leave"], ["rows"])

@@ -30,7 +30,7 @@ def linked(**changes: Any) -> Subject:
     subject = Subject(suspicion_timeout=1e6, **changes)
     subject.joined(1, "a", **ABLE)
     subject.joined(2, "b", **ABLE)
-    subject.joined(3, "old")
+    subject.joined(3, "old", capabilities=(NATIVE,))
     subject.wait(5)
     return subject
 

@@ -87,52 +87,86 @@ def assert_refused(effects, reason, link=LINK):
 class Peer:
     """Connects to a node, and runs the handshake up to the point where the peer's proof is due."""
 
-    def __init__(self, subject, direction, name=PEER, *, link=LINK, share=b"", **challenge):
+    def __init__(self, subject, direction, name=PEER, *, link=LINK, **challenge):
         """Other keyword arguments override the fields of the challenge that the peer sends."""
         self.subject, self.link, self.name, self.key = subject, link, name, key_of(name)
         self.effects: list[Effect] = []
+        self._pair = KeyPair(b"e" * 32)
+        self._send_cipher = self._receive_cipher = None
         if direction == "incoming":
-            self._dial(share)
+            self._dial()
         else:
-            self._accept(share, challenge)
+            self._accept(challenge)
 
-    def _dial(self, share):
+    def _dial(self):
         greeting, hello = Greeting("", self.key.public, "again-1"), join(self.name)
         hello["data"] |= {"nodeKey": greeting.node_key, "nonce": greeting.nonce}
         self.subject.accept(self.link)
         challenge = frames_of(self.send(hello))[0]
         self.role = admission_rules.DIALER
         self.handshake = Handshake(
-            dialer=self.name, greeting=greeting, challenge=challenge, share=share
+            dialer=self.name, greeting=greeting, challenge=challenge, share=self._pair.share
         )
+        # In `off` mode, the node responds with a `join`, which has no share.
+        self._node_share = getattr(self._decode(challenge), "share", b"")
 
-    def _accept(self, share, changes):
+    def _accept(self, changes):
         self.effects += self.subject.reach(self.link, endpoint(PEER))
         [hello] = frames_of(self.effects)
-        limits = self.subject.config.limits
         usual = Challenge(
-            self.name, self.key.public, b"n", "", (endpoint(PEER),), (KEY.name,), share
+            self.name, self.key.public, b"n", "", (endpoint(PEER),), (KEY.name,), self._pair.share
         )
         challenge = framed(replace(usual, **changes))
         answers = frames_of(self.send(challenge))
+        self._node_proof = self._decode(answers[0]) if answers else Proof()
+        self._node_share = self._node_proof.share
         self.role = admission_rules.ACCEPTOR
         self.handshake = Handshake(
             dialer=ME,
-            greeting=decode(hello, limits).body.greeting,
+            greeting=self._decode(hello).greeting,
             challenge=challenge,
-            share=decode(answers[0], limits).body.share if answers else b"",
+            share=self._node_share,
         )
 
+    def _decode(self, frame):
+        return decode(frame, self.subject.config.limits).body
+
     def send(self, frame):
-        effects = self.subject.receive(self.link, frame)
+        """Send a frame, encrypted if the peer has sent its proof. Return the node's effects."""
+        frame = to_json(frame) if isinstance(frame, dict) else frame
+        if self._send_cipher:
+            frame = self._send_cipher.encrypt(frame)
+        return self.read(self.subject.receive(self.link, frame))
+
+    def read(self, effects):
+        """Record and return the node's effects, with the frames for this peer decrypted."""
+        effects = [self._decrypt(effect) for effect in effects]
         self.effects += effects
         return effects
 
+    def _decrypt(self, effect):
+        if not (isinstance(effect, Send) and effect.encrypted and self.link in effect.links):
+            return effect
+        frame = self._receive_cipher.decrypt(effect.frame)
+        assert frame is not None
+        return Send(effect.links, frame)
+
     def prove(self, kind):
+        """Send a proof, and encrypt from then on if both ends have sent a share."""
+
         def sign(cluster_key, node_key=self.key):
             return self.handshake.prove(self.role, node_key, cluster_key)
 
-        return self.send(framed(PROOFS[kind](sign)))
+        proof, dialed = PROOFS[kind](sign), self.role == admission_rules.DIALER
+        dialer_proof = proof if dialed else self._node_proof
+        if self._send_cipher or not (self._node_share and dialer_proof.signature):
+            return self.send(framed(proof))
+        cluster_key = KEY if dialer_proof.key else None
+        ciphers = self.handshake.agree(self._pair, self._node_share, cluster_key)
+        send_cipher, self._receive_cipher = ciphers if dialed else reversed(ciphers)
+        effects = self.send(framed(proof))
+        self._send_cipher = send_cipher
+        return effects
 
     def act_as_member(self):
         """Join, write a key and request all the data. Return the node's effects."""
@@ -164,7 +198,6 @@ def assert_has_no_access(peer):
 
 
 @both_directions
-@pytest.mark.parametrize("share", [b"", KeyPair(b"e" * 32).share], ids=["plain", "encrypted"])
 @pytest.mark.parametrize(
     ("mode", "proof", "reason"),
     [
@@ -189,8 +222,8 @@ def assert_has_no_access(peer):
         ("accept", "wrong signature", "BAD_SIGNATURE"),
     ],
 )
-def test_peer_with_invalid_proof_is_refused(direction, share, mode, proof, reason):
-    peer = Peer(node(RULES[mode]), direction, share=share)
+def test_peer_with_invalid_proof_is_refused(direction, mode, proof, reason):
+    peer = Peer(node(RULES[mode]), direction)
     assert frames_of(peer.prove(proof)) == []
     assert_refused(peer.effects, getattr(rejections, reason))
     assert_has_no_access(peer)
@@ -211,6 +244,7 @@ def test_peer_with_valid_proof_joins_as_authenticated(direction, mode, proof, ke
     peer.prove(proof)
     assert_has_access(peer)
     assert [view.proof for view in peer.subject.node.members()] == [key_name]
+    assert [view.encryption for view in peer.subject.node.members()] == ["keys"]
     assert peer.subject.readiness_reasons() == ()
 
 
@@ -245,6 +279,9 @@ def test_off_mode_ignores_proof_and_admits_peer_as_unauthenticated(direction, pr
 @both_directions
 def test_proof_without_signature_is_refused(direction):
     peer = Peer(node(rules()), direction)
+    if direction == "incoming":
+        # The node ignores the share of an unsigned proof, so the MAC is valid only without it.
+        peer.handshake.share = b""
     assert_refused(peer.prove("no signature"), rejections.BAD_SIGNATURE)
     assert_has_no_access(peer)
 
@@ -331,7 +368,7 @@ def test_key_rotation_sends_only_one_challenge_until_peer_answers():
     peer = Peer(node(rules(Admission.REQUIRE, KEY, OTHER_KEY)), "incoming")
     peer.prove("valid")
     peer.send(join(PEER, cluster_keys=(OTHER_KEY.name, KEY.name)))
-    assert kinds(peer.subject.wait(4.0)).count("challenge") == 1
+    assert kinds(peer.read(peer.subject.wait(4.0))).count("challenge") == 1
 
 
 @pytest.mark.parametrize(("code", "logged"), [(CloseCode.NOT_ADMITTED, True), (None, False)])

@@ -33,6 +33,7 @@ pytestmark = pytest.mark.slow
 
 FULL_MESH_DEGREE = Limits().full_mesh
 HOUR = 3_600_000
+OLDER = {"capabilities": ("gx2",)}
 
 
 def among(count: int, *, older: int = 0) -> Subject:
@@ -40,7 +41,7 @@ def among(count: int, *, older: int = 0) -> Subject:
     subject = quiet()
     subject.joined(1, "teller", **CURRENT)
     members = [record(f"n{number}", **CURRENT) for number in range(count - older)]
-    members += [record(f"old{number}") for number in range(older)]
+    members += [record(f"old{number}", **OLDER) for number in range(older)]
     for first in range(0, count, 100):
         deliver_rows(subject, *map(row, members[first : first + 100]))
     return subject
@@ -63,7 +64,7 @@ def test_full_mesh_size_limit_is_lower_if_older_release_is_present(others, older
         for url in urls:
             node_id, link = url.removeprefix("ws://").partition(".")[0], max(subject.open) + 1
             subject.reach(link, url)
-            subject.receive(link, join(node_id, **({} if "old" in node_id else CURRENT)))
+            subject.receive(link, join(node_id, **(OLDER if "old" in node_id else CURRENT)))
     assert links <= len(subject.open) <= links + 3
     assert most_at_once <= (OLDER_MESH_DEGREE if older else SPARSE_DEGREE + 1)
 

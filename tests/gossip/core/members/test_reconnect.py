@@ -8,8 +8,9 @@ import pytest
 from gossip.core.context import CloseCode
 from gossip.core.effects import Effect, Notice, NoticeKind, StorePeer
 from gossip.core.events import DialFailed, Started
-from gossip.core.members.member_list import OLDER_MESH_DEGREE
+from gossip.core.limits import Limits
 from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
+from gossip.core.members.sizes import PACED_FROM
 from gossip.core.replica.sync_status import NEW
 from tests.support.core import frames
 from tests.support.core.core_harness import (
@@ -34,6 +35,7 @@ from tests.support.core.member_table import (
 )
 
 STARTED = {"incarnation": WALL}
+MESH_DEGREE = Limits().full_mesh
 
 
 def names(count: int) -> list[str]:
@@ -57,7 +59,7 @@ def crowded(count: int, **changes: Any) -> Subject:
 # Number of connections
 
 
-@pytest.mark.parametrize("others", [1, 5, OLDER_MESH_DEGREE - 1])
+@pytest.mark.parametrize("others", [1, 5, PACED_FROM - 2])
 def test_new_node_dials_every_member_of_small_cluster(others: int) -> None:
     _, effects = among(others)
     assert sorted(dials(effects)) == sorted(map(endpoint, names(others)))
@@ -66,7 +68,7 @@ def test_new_node_dials_every_member_of_small_cluster(others: int) -> None:
 def test_new_node_dials_about_twelve_random_members_of_large_cluster() -> None:
     chosen = []
     for seed in (1, 2):
-        subject, effects = among(OLDER_MESH_DEGREE + 20, seed=seed)
+        subject, effects = among(MESH_DEGREE + 20, seed=seed)
         chosen.append(set(dials(effects + subject.wait(8.0))))
         # The existing connection to the first peer counts towards the twelve. Random dials can add
         # one or two more.
@@ -75,7 +77,7 @@ def test_new_node_dials_about_twelve_random_members_of_large_cluster() -> None:
 
 
 def test_surplus_connections_are_closed_and_not_redialed() -> None:
-    subject = crowded(OLDER_MESH_DEGREE + SLACK + 11)
+    subject = crowded(MESH_DEGREE + SLACK + 11)
     effects = subject.wait(20.0)
     assert set(closed(effects).values()) == {4430}
     assert SPARSE_DEGREE <= len(subject.open) <= SPARSE_DEGREE + SLACK
@@ -86,7 +88,7 @@ def test_surplus_connections_are_closed_and_not_redialed() -> None:
 
 
 def test_no_connections_are_closed_if_node_is_only_slightly_over_full_mesh_limit() -> None:
-    assert closed(crowded(OLDER_MESH_DEGREE + SLACK).wait(25.0)) == {}
+    assert closed(crowded(MESH_DEGREE + SLACK).wait(25.0)) == {}
 
 
 # Redials
@@ -227,7 +229,7 @@ def test_health_reports_address_of_active_but_unreachable_member() -> None:
 def test_unconnected_members_are_dialed_periodically_at_random() -> None:
     """This ensures that every member is monitored, however large the cluster is."""
     subject = crowded(SPARSE_DEGREE)
-    deliver_rows(subject, *(row(f"far{number}") for number in range(OLDER_MESH_DEGREE)), link=1)
+    deliver_rows(subject, *(row(f"far{number}") for number in range(MESH_DEGREE)), link=1)
     subject.wait(5.0)
     dialed = dials(subject.wait(600.0))
     # The node makes about one random dial every 30 seconds.
@@ -236,9 +238,7 @@ def test_unconnected_members_are_dialed_periodically_at_random() -> None:
 
 def test_member_that_refuses_random_dial_is_suspected() -> None:
     subject = crowded(SPARSE_DEGREE)
-    deliver_rows(
-        subject, *(row(record(f"far{number}")) for number in range(OLDER_MESH_DEGREE)), link=1
-    )
+    deliver_rows(subject, *(row(record(f"far{number}")) for number in range(MESH_DEGREE)), link=1)
     effects: list[Effect] = []
     while not dials(effects):
         effects = subject.wait(1.0)
@@ -376,7 +376,7 @@ def test_surplus_connections_to_nat_peers_are_closed_only_if_local_node_is_behin
     own, prunes
 ) -> None:
     subject = quiet(gossip_endpoint=own)
-    for link, name in enumerate(names(50), 1):
+    for link, name in enumerate(names(MESH_DEGREE + 20), 1):
         subject.joined(link, name, gossip_endpoint=None)
     assert bool(closed(subject.wait(15.0))) == prunes
 

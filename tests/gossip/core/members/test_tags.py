@@ -13,7 +13,7 @@ from gossip.core.members.record import unseal
 from gossip.core.members.tags import MAX_JSON_BYTES, checked_name
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
-from tests.support.core.core_harness import ME, Subject
+from tests.support.core.core_harness import ME, Subject, sent
 from tests.support.core.core_pair import Pair
 from tests.support.core.frames import record, row
 from tests.support.core.member_table import (
@@ -174,7 +174,7 @@ def test_tag_size_limit_leaves_room_for_other_record_fields_to_grow() -> None:
     assert 0 < len(subject.own().tags["a"]) < ROOM - 1
     keys = tuple(ClusterKey(bytes([number]) * 32) for number in range(32))
     subject.handle(RulesChanged(Rules(keys=keys)))
-    last = unseal(pushed_rows(subject.handle(StopRequested()))[ME]["value"])
+    last = unseal(sent(subject.handle(StopRequested()))[-1]["data"]["row"]["value"])
     assert (last.tags, len(last.cluster_keys)) == (subject.own().tags, 32)
 
 

@@ -122,19 +122,19 @@ def test_equal_root_hashes_trigger_no_pull() -> None:
 def test_initiator_pulls_after_join_if_root_hashes_differ() -> None:
     subject = Subject()
     subject.reach(1, "ws://a.example/ws")
-    assert kinds(subject.receive(1, joining("a", root=root(9))), 1) == ["sketch-req"]
+    assert kinds(subject.receive(1, joining("a", root=root(9))), 1) == ["eager", "sketch-req"]
 
 
 def test_node_that_accepted_the_connection_does_not_pull_after_join() -> None:
     subject = Subject()
     subject.accept(1)
-    assert kinds(subject.receive(1, joining("a", root=root(9))), 1) == ["join"]
+    assert kinds(subject.receive(1, joining("a", root=root(9))), 1) == ["join", "eager"]
 
 
 def test_differing_membership_root_hash_in_join_triggers_membership_pull() -> None:
     subject = Subject()
     subject.reach(1, "ws://a.example/ws")
-    [asked] = sent(subject.receive(1, joining("a", mroot=root(3))), 1)
+    _eager, asked = sent(subject.receive(1, joining("a", mroot=root(3))), 1)
     assert (asked["data"]["x"], asked["data"]["set"]) == ("sketch-req", "members")
 
 

@@ -6,7 +6,7 @@ from gossip.core.events import FrameReceived, LinkBlocked, LinkId
 from gossip.core.limits import Limits
 from gossip.core.wire.fields import to_json
 from tests.support.core.core_harness import Subject, hops, mesh, pushed, stored
-from tests.support.core.frames import entry, row, sync
+from tests.support.core.frames import entry, exchange, row, sync
 from tests.support.core.member_table import deliver_rows, pushed_rows
 
 
@@ -26,13 +26,15 @@ def test_fewer_entries_are_merged_per_time_slice_if_entries_are_large() -> None:
     assert 0 < merged_at_once(15_000) < merged_at_once(1) == 50
 
 
-def test_entry_is_forwarded_to_older_release_peers_and_counted_in_stats() -> None:
+def test_entry_is_forwarded_on_eager_links_and_counted_in_stats() -> None:
     peers = list("ndzcbyax")
     subject = linked_to(peers, me="m")
+    subject.receive(peers.index("y") + 1, exchange("y", "eager", chosen=True))
     before = subject.node.stats.forwarded
     effects = subject.receive(1, sync("n", entry(), hops=1)) + subject.wait(0.1)
-    assert {peer for link, peer in enumerate(peers, 1) if pushed(effects, link)} == set("abcdxyz")
-    assert subject.node.stats.forwarded == before + 7
+    # The node chose its neighbours "d" and "n", but "n" sent the entry. "y" chose the node.
+    assert {peer for link, peer in enumerate(peers, 1) if pushed(effects, link)} == {"d", "y"}
+    assert subject.node.stats.forwarded == before + 2
 
 
 def test_entry_from_legacy_node_is_forwarded_even_with_no_hops_left() -> None:

@@ -64,7 +64,7 @@ def test_write_gets_exactly_one_reply_when_enough_peers_have_confirmed() -> None
 
 def test_write_requiring_copies_is_sent_to_each_peer_only_once() -> None:
     subject = cluster(1)
-    subject.joined(2, "older")
+    subject.joined(2, "older", capabilities=("gx2",))
     subject.legacy(3, "legacy")
     effects = write(subject, 2) + subject.wait(0.5)
     got = [(kept_keys(effects, link), pushed(effects, link)) for link in (1, 2, 3)]
@@ -79,7 +79,7 @@ def test_write_with_one_copy_requests_no_confirmation() -> None:
 
 def test_older_and_legacy_peers_do_not_count_towards_copies() -> None:
     subject = cluster(1)
-    subject.joined(3, "older")
+    subject.joined(3, "older", capabilities=("gx2",))
     subject.legacy(4, "legacy")
     reason, detail = refusal(subject, 3)
     assert reason == "copies"
@@ -165,7 +165,7 @@ def test_copy_request_is_resent_on_replacement_connection() -> None:
 
 def test_confirmation_from_peer_that_was_not_asked_is_ignored() -> None:
     subject = cluster(1)
-    subject.joined(2, "older")
+    subject.joined(2, "older", capabilities=("gx2",))
     [keep] = said(write(subject, 2), 1, "keep")
     assert not replies(subject.receive(2, exchange("", "kept", n=keep["n"], stored=True)))
 
@@ -252,7 +252,7 @@ def test_copies_all_is_rejected_if_node_is_stale_or_member_cannot_confirm() -> N
     doubtful = bootstrapped(started=False)
     doubtful.handle(Started(WALL, sync_status=NEW))
     mixed, sparse = cluster(1), cluster(1)
-    mixed.joined(2, "older")
+    mixed.joined(2, "older", capabilities=("gx2",))
     sparse.receive(1, rows(row(record("far", capabilities=CURRENT))))
     assert doubtful.node.stale
     assert [refusal(subject, "all") for subject in (doubtful, mixed, sparse)] == [

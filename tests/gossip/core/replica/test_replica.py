@@ -186,8 +186,16 @@ def test_departed_member_does_not_cause_writes_to_be_forwarded_in_full_mesh() ->
     assert hops(subject.write("k", b"1"), 1) == [0]
 
 
-def test_entry_is_forwarded_with_one_less_hop_except_to_sender() -> None:
+def eager_mesh() -> Subject:
+    """Return a node with three peers, which have all asked it to forward entries to them."""
     subject = mesh(3)
+    for link in 1, 2, 3:
+        subject.receive(link, exchange("", "eager", chosen=True))
+    return subject
+
+
+def test_entry_is_forwarded_with_one_less_hop_except_to_sender() -> None:
+    subject = eager_mesh()
     effects = subject.receive(1, sync("a", entry(), hops=3))
     assert pushed(effects, 1) == []
     assert hops(effects, 2) == hops(effects, 3) == [2]
@@ -200,7 +208,7 @@ def test_entry_with_zero_hops_is_not_forwarded() -> None:
 
 @pytest.mark.parametrize("invalid", [None, 256, -1, True, "3", 1.5])
 def test_entry_with_invalid_hops_is_forwarded_like_new_write(invalid: object) -> None:
-    subject = mesh(3)
+    subject = eager_mesh()
     effects = subject.receive(1, sync("a", entry(), hops=invalid))
     assert pushed(effects, 1) == []
     assert hops(effects, 2) == hops(effects, 3) == [0]

@@ -152,7 +152,7 @@ RECORD = PeerRecord(
 def test_non_legacy_join_includes_membership_entry_and_root_hashes() -> None:
     frame = join("a")
     frame["data"] |= {"root": root(3, 255), "mroot": root(2)}
-    record = msgspec.structs.replace(RECORD, capabilities=("gx2",))
+    record = msgspec.structs.replace(RECORD, capabilities=tuple(frame["data"]["capabilities"]))
     said = Join(record, encode_entry(row("a")), Roots(Root(3, "ff"), Root(2, "1")), timestamp=WALL)
     assert body(frame) == said
     frame["data"]["anew"] = True

@@ -8,7 +8,7 @@ import time
 from typing import Final, NamedTuple
 
 from gossip.core.replica.entries import Entry
-from gossip.dashboard.queries import ROWS, TEXT, PageParams
+from gossip.dashboard.queries import MAX_SEARCH_LENGTH, ROWS, PageParams
 from gossip.dashboard.rows import EntryTableRow, entry_row
 from gossip.services.reads import Listing, aslices_of
 from gossip.utils.escaping import literal, visible
@@ -43,7 +43,7 @@ class _Scan:
     """Reads entries in key order, and collects the folders and keys for one page."""
 
     def __init__(self, query: PageParams, now: int) -> None:
-        self.prefix, self.after = literal(query.prefix)[:TEXT], query.after
+        self.prefix, self.after = literal(query.prefix)[:MAX_SEARCH_LENGTH], query.after
         self.folders: list[str] = []
         self.entries: list[Entry] = []
         self.scanned = 0
@@ -88,7 +88,7 @@ class _Scan:
             self.folders.append(entry.key[: end + 1])
             # Skip the rest of the folder by continuing after the greatest key that it could
             # contain.
-            self.after = self.folders[-1].ljust(TEXT, _LAST)
+            self.after = self.folders[-1].ljust(MAX_SEARCH_LENGTH, _LAST)
 
 
 async def page(query: PageParams, now: int) -> KeysPage:
@@ -109,7 +109,7 @@ async def page(query: PageParams, now: int) -> KeysPage:
 def breadcrumbs(query: PageParams) -> list[Link]:
     """Return a link to the top level, followed by a link to each folder in the current prefix."""
     links, path = [Link("All keys", _link(query, ""))], ""
-    for name in literal(query.prefix)[:TEXT].split(SEPARATOR)[:-1]:
+    for name in literal(query.prefix)[:MAX_SEARCH_LENGTH].split(SEPARATOR)[:-1]:
         path += name + SEPARATOR
         links.append(Link(visible(name + SEPARATOR), _link(query, path)))
     return links

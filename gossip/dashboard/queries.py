@@ -14,9 +14,9 @@ from gossip.utils.escaping import literal
 
 ROWS: Final = 25
 """The number of rows on one page of a list, which keeps the page readable in a large cluster."""
-TEXT: Final = 512
+MAX_SEARCH_LENGTH: Final = 512
 """The maximum length of a search text, in characters. No key or node ID is longer than this."""
-PREFIX: Final = 6 * TEXT
+PREFIX: Final = 6 * MAX_SEARCH_LENGTH
 """The maximum length of the `prefix` parameter. An escaped byte takes up to six characters."""
 VIEWS: Final = {
     "overview": "Overview",
@@ -97,10 +97,10 @@ def parse(given: QueryDict) -> PageParams:
     status, sort = given.get("status", "all"), given.get("sort", "trouble")
     query = PageParams(
         prefix=given.get("prefix", "")[:PREFIX],
-        after=given.get("after", "")[:TEXT],
+        after=given.get("after", "")[:MAX_SEARCH_LENGTH],
         flat=given.get("flat") == "1",
-        tag=given.get("tag", "")[:TEXT],
-        member=given.get("member", "")[:TEXT],
+        tag=given.get("tag", "")[:MAX_SEARCH_LENGTH],
+        member=given.get("member", "")[:MAX_SEARCH_LENGTH],
         status=status if status in STATUSES else "all",
         sort=sort if sort in _ORDERS else "trouble",
         page=_number(given.get("page", ""), 7) or 1,

@@ -20,9 +20,9 @@ from gossip.utils.escaping import in_text, visible
 
 SHORT_ID = 20
 """The maximum length of a node ID that is shown in full. Generated IDs have 66 characters."""
-PREVIEW = 120
+PREVIEW_LENGTH = 120
 """The number of characters of a value that are shown next to its key."""
-SHOWN = 16_384
+MAX_SHOWN = 16_384
 """The size in bytes above which an expanded row truncates its value. A page has up to 25 values."""
 STATUS_TEXTS = {"active": "active", "suspected": "suspected", "lost": "lost", "inactive": "left"}
 """The label that the pages show for each member status."""
@@ -135,16 +135,16 @@ def version_order(view: MemberView) -> tuple[list[int], str, str]:
 def entry_row(entry: Entry, now: int) -> EntryTableRow:
     """Return the table row for an entry that has a value. `now` is Unix time in milliseconds."""
     text = entry.raw or b""
-    whole = len(text) <= SHOWN
-    shown = msgspec.json.format(text, indent=2) if whole else text[:SHOWN]
-    if whole and len(shown) > 2 * SHOWN:
+    whole = len(text) <= MAX_SHOWN
+    shown = msgspec.json.format(text, indent=2) if whole else text[:MAX_SHOWN]
+    if whole and len(shown) > 2 * MAX_SHOWN:
         # Indentation can make deeply nested JSON 30 times as long, so show the compact form.
         shown = text
     return EntryTableRow(
         key=visible(entry.key),
-        preview=preview(text, PREVIEW),
+        preview=preview(text, PREVIEW_LENGTH),
         value=in_text(shown.decode(errors="ignore")),
-        rest="" if whole else f"Showing the first {SHOWN:,} of {len(text):,} bytes.",
+        rest="" if whole else f"Showing the first {MAX_SHOWN:,} of {len(text):,} bytes.",
         href=path_of(entry.key),
         tag=entry.tag,
         ttl=0 if entry.expires_at is None else max(1, (entry.expires_at - now) // 1000),

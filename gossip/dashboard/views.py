@@ -46,7 +46,7 @@ HISTORY_TIMEOUT: Final = 1.0
 """The number of seconds that the page waits for the worker to return the node's history."""
 MAX_TROUBLE_EVENTS: Final = 100
 """How many `trouble` events to read from the history, to find when the current problems began."""
-PIPS: Final = 120
+MAX_DOTS: Final = 120
 """The maximum number of members shown as dots in the overview. This many fit on a phone."""
 MAX_RECENT_ITEMS: Final = 5
 """The number of recent events that the overview shows."""
@@ -266,13 +266,13 @@ def _overview(seen: Snapshot) -> dict[str, Any]:
         counts = Counter({rows.UNKNOWN: counts.total()})
     summary = summaries.by_status(counts)
     del counts["inactive"]
-    pips = [status for status in queries.WORST_FIRST for _ in range(min(counts[status], PIPS))]
+    pips = [status for status in queries.WORST_FIRST for _ in range(min(counts[status], MAX_DOTS))]
     records = seen.history.records if seen.history else []
     is_drawn = _is_drawn(seen.node) and not seen.without_worker
     return {
         "counts": summary,
-        "pips": pips[:PIPS],
-        "pips_left_out": max(0, counts.total() - PIPS),
+        "pips": pips[:MAX_DOTS],
+        "pips_left_out": max(0, counts.total() - MAX_DOTS),
         "picture": charts.picture(seen.node.me, seen.members) if is_drawn else None,
         "completeness": facts.completeness(seen.node),
         "quota": facts.quota(seen.node),

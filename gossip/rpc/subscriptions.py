@@ -159,7 +159,7 @@ class RemoteListeners(_Subscriptions[Message | Gap]):
     async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
         """Subscribe to the messages that match `topics`, to be read in the event loop `reader`."""
         listener = listeners.MessageSubscription(
-            topics, self._leave, reader=reader, bound=listeners.QUEUED
+            topics, self._leave, reader=reader, bound=listeners.MAX_QUEUED_BYTES
         )
         await self._begin(listener, Worker.messages, topics)
         return listener

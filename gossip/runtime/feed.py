@@ -32,9 +32,9 @@ from gossip.runtime.watchers import (
     Watchers,
 )
 
-RING: Final = 2 * 1_048_576
+BUFFER_BYTES: Final = 2 * 1_048_576
 """The size in bytes of the buffer of recent changes. It can hold the largest batch of writes."""
-LINGER: Final = 60.0
+LINGER_TIME: Final = 60.0
 """Seconds for which changes are still buffered after the last watcher has disconnected.
 
 This gives the watcher time to reconnect and receive what it missed. The value is a guess, chosen to
@@ -48,7 +48,7 @@ class Feed:
     """Sends changes to watchers. Everything here runs in the node's event loop."""
 
     def __init__(
-        self, *, ring: int = RING, linger: float = LINGER, held: int = MAX_HELD_BYTES
+        self, *, ring: int = BUFFER_BYTES, linger: float = LINGER_TIME, held: int = MAX_HELD_BYTES
     ) -> None:
         self.watched = False
         """Whether changes are being recorded. If False, the driver can skip reporting them."""

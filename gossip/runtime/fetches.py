@@ -9,21 +9,21 @@ from gossip.core.events import Fetched
 from gossip.runtime.interfaces import Fetcher, FetchRefused
 from gossip.utils.log import get_logger
 
-PARALLEL: Final = 32
+MAX_FETCHES: Final = 32
 """The limit on concurrent fetches. Each one holds a socket while it waits for a peer's response."""
 
 _log = get_logger()
 
 
 class FetchRunner:
-    """Runs the node's `Fetch` effects with the given fetcher, in order and `PARALLEL` at a
+    """Runs the node's `Fetch` effects with the given fetcher, in order and `MAX_FETCHES` at a
     time.
     """
 
     def __init__(self, fetcher: Fetcher, on_fetched: Callable[[Fetched], None]) -> None:
         self._fetcher = fetcher
         self._on_fetched = on_fetched
-        self._slots = asyncio.Semaphore(PARALLEL)
+        self._slots = asyncio.Semaphore(MAX_FETCHES)
 
     async def run(self, fetch: Fetch) -> None:
         """Run one fetch, and report its success or failure as `Fetched`, unless it is cancelled."""

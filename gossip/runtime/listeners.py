@@ -19,9 +19,9 @@ from gossip.runtime.watch import Subscription, WatchEnded, WatchRefused
 from gossip.runtime.watchers import ReaderKind, WatchCounts, Watchers
 from gossip.utils.log import get_logger
 
-QUEUED: Final = 16 * 1_048_576
+MAX_QUEUED_BYTES: Final = 16 * 1_048_576
 """The queue limit of one listener in bytes, enough for a burst of 10,000 one-kilobyte messages."""
-RECORD: Final = 300
+ITEM_OVERHEAD: Final = 300
 """The approximate memory overhead of a message in bytes, excluding the content of its fields."""
 LISTENERS: Final = ReaderKind("listener", descriptors=8)
 """At most one listener is allowed for every eight file descriptors in the process's limit."""
@@ -91,7 +91,7 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
     @property
     def size(self) -> int:
         """The approximate memory use, in bytes."""
-        return RECORD + len(self.topic) + len(self.raw) + len(self.reply or "")
+        return ITEM_OVERHEAD + len(self.topic) + len(self.raw) + len(self.reply or "")
 
 
 class Gap(msgspec.Struct, frozen=True, weakref=True, tag=True):
@@ -115,7 +115,7 @@ class Gap(msgspec.Struct, frozen=True, weakref=True, tag=True):
 
     @property
     def size(self) -> int:
-        return RECORD
+        return ITEM_OVERHEAD
 
 
 class _ExpiredQueries:
@@ -203,7 +203,7 @@ class Listeners:
         if self._closed:
             raise WatchRefused("the node is stopping")
         self._listeners.admit(topics)
-        listener = MessageSubscription(topics, self._leave, reader=reader, bound=QUEUED)
+        listener = MessageSubscription(topics, self._leave, reader=reader, bound=MAX_QUEUED_BYTES)
         self._listeners.add(listener)
         return listener
 

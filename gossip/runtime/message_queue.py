@@ -47,7 +47,7 @@ ALL_WAITING: Final = 2 * MAX_WAITING_BYTES
 It is greater than `MAX_WAITING_BYTES`, so that the queue for one slow member can't use up all the
 space.
 """
-RECORD: Final = 200
+ITEM_OVERHEAD: Final = 200
 """The approximate memory overhead of a message in bytes, excluding its topic and value."""
 CALL_OVERHEAD: Final = 1_000
 """The approximate memory overhead of a blocked `send` call in bytes, excluding its messages."""
@@ -207,4 +207,4 @@ class MessageQueue:
 
 
 def _size(messages: Sequence[Outgoing]) -> int:
-    return sum(RECORD + len(message.topic) + len(message.value) for message in messages)
+    return sum(ITEM_OVERHEAD + len(message.topic) + len(message.value) for message in messages)

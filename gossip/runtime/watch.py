@@ -17,7 +17,7 @@ from gossip.core.effects import NoticeKind
 from gossip.core.errors import GossipError
 from gossip.core.replica.entries import Entry
 
-QUEUED: Final = 4 * 1_048_576
+MAX_QUEUED_BYTES: Final = 4 * 1_048_576
 """The queue limit of one watcher, in bytes.
 
 All changes of a batch of writes arrive together, so this leaves room for two or three of the
@@ -27,7 +27,7 @@ BATCH: Final = 65_536
 """The approximate size limit in bytes for one `batch` result, so that it is quick to process."""
 FEW: Final = 8
 """The most queued items that a reader can take without being throttled by `wait_for_turn`."""
-RECORD: Final = 350
+ITEM_OVERHEAD: Final = 350
 """The memory overhead of a change and its entry in bytes, excluding the key and the value."""
 TAG_OVERHEAD: Final = 120
 """The memory overhead of a tag in bytes: two string objects and a dictionary slot."""
@@ -79,7 +79,7 @@ class Change(msgspec.Struct, frozen=True, weakref=True):
     def size(self) -> int:
         """The approximate memory use, in bytes."""
         value = 0 if self.entry is None or self.entry.raw is None else len(self.entry.raw)
-        size = RECORD + len(self.subject) + len(self.detail) + value
+        size = ITEM_OVERHEAD + len(self.subject) + len(self.detail) + value
         if self.tags:
             size += sum(TAG_OVERHEAD + len(name) + len(text) for name, text in self.tags.items())
         return size
@@ -375,7 +375,7 @@ class Watch(Subscription[Change]):
         reader: asyncio.AbstractEventLoop,
         missed: list[Change] | None = None,
     ) -> None:
-        super().__init__(interest, leave, reader=reader, bound=QUEUED, missed=missed)
+        super().__init__(interest, leave, reader=reader, bound=MAX_QUEUED_BYTES, missed=missed)
         self.start = start
         """The ID to pass to `watch` as `after`, to resume from where this watch started."""
         self.resumed = missed is not None

@@ -7,7 +7,7 @@ from gossip.api.events import stream
 from gossip.api.handler import ApiHandler
 from gossip.core.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
-from gossip.runtime.watch import QUEUED
+from gossip.runtime.watch import MAX_QUEUED_BYTES
 from gossip.runtime.watchers import WATCHERS
 from tests.gossip.api.event_clients import ALL, browsing, heard, parse
 from tests.support.fakes.asgi import ask, scope
@@ -136,7 +136,7 @@ async def test_the_stream_ends_with_a_reason_when_the_node_stops(fake: FakeNode)
 async def test_slow_reader_is_disconnected_with_reason_slow(fake: FakeNode) -> None:
     events = stream(ALL, "", None)
     await anext(events)
-    for number in range(QUEUED // 131_000 + 1):
+    for number in range(MAX_QUEUED_BYTES // 131_000 + 1):
         fake.hold(Entry(f"k{number}", 1, b'"%b"' % (b"x" * 131_000)))
     [end] = parse(b"".join([text async for text in events]))
     assert (end.kind, end.data["reason"]) == ("end", "slow")

@@ -9,7 +9,7 @@ from gossip.core.effects import Notice, NoticeKind
 from gossip.core.errors import Unavailable
 from gossip.core.replica.entries import Entry
 from gossip.runtime.interfaces import STEP
-from gossip.runtime.watch import QUEUED
+from gossip.runtime.watch import MAX_QUEUED_BYTES
 from tests.gossip.api.event_clients import browsing, following, heard
 from tests.support.fakes.fake_node import FakeNode
 from tests.support.waiting import until
@@ -44,7 +44,7 @@ async def test_key_filter_lists_only_exact_key(
 
 
 @pytest.mark.parametrize("seed", range(3))
-@pytest.mark.parametrize("backlog", [0, 20_000, QUEUED])
+@pytest.mark.parametrize("backlog", [0, 20_000, MAX_QUEUED_BYTES])
 async def test_no_change_during_the_listing_is_missed(
     fake: FakeNode, monkeypatch: pytest.MonkeyPatch, seed: int, backlog: int
 ) -> None:
@@ -77,7 +77,7 @@ async def test_slow_client_finishes_initial_listing_despite_continuous_writes(
         written += 8
         fake.hold(*(Entry(f"a{number}", written, value) for number in range(8)))
     assert follower.last == "synced"
-    assert written * (len(value) + 350) > QUEUED
+    assert written * (len(value) + 350) > MAX_QUEUED_BYTES
 
 
 async def test_continuously_added_keys_do_not_block_synced_event(fake: FakeNode) -> None:

@@ -11,8 +11,8 @@ from gossip.api.events import HEARTBEAT
 from gossip.api.parsers import MAX_BODY
 from gossip.api.schema import document
 from gossip.api.serializers import HISTORY_DEFAULT_LIMIT, HISTORY_MAX_LIMIT
-from gossip.runtime.feed import RING
-from gossip.runtime.watch import QUEUED
+from gossip.runtime.feed import BUFFER_BYTES
+from gossip.runtime.watch import MAX_QUEUED_BYTES
 from gossip.runtime.watchers import WATCHERS
 from gossip.services import LIMITS
 from tests.support.docs.manual import text_of
@@ -87,8 +87,8 @@ def test_limits_in_manual_match_constants_in_code() -> None:
         f"| A value | {LIMITS.value // 1_024} KiB",
         f"| The HTTP request body of a single write | {MAX_BODY // 1_024} KiB",
         f"`?limit=` ({HISTORY_DEFAULT_LIMIT} by default, at most {HISTORY_MAX_LIMIT:,})",
-        f"| Unread changes per watcher | {QUEUED // 1_048_576} MiB",
-        f"the latest {RING // 1_048_576} MiB of changes",
+        f"| Unread changes per watcher | {MAX_QUEUED_BYTES // 1_048_576} MiB",
+        f"the latest {BUFFER_BYTES // 1_048_576} MiB of changes",
         f"After {HEARTBEAT:.0f} seconds without events",
         f"| Watchers per node | {WATCHERS:,} |",
     ):

@@ -2,7 +2,7 @@ import pytest
 from django.http import QueryDict
 
 from gossip.dashboard import queries
-from gossip.dashboard.queries import ROWS, TEXT, PageParams
+from gossip.dashboard.queries import MAX_SEARCH_LENGTH, ROWS, PageParams
 from tests.support.fakes.fake_node import NOW, FakeNode
 
 
@@ -57,8 +57,8 @@ def test_overlong_parameters_are_truncated() -> None:
     query = queries.parse(QueryDict(f"prefix={long}&after={long}&member={long}"))
     assert (len(query.prefix), len(query.after), len(query.member)) == (
         queries.PREFIX,
-        TEXT,
-        TEXT,
+        MAX_SEARCH_LENGTH,
+        MAX_SEARCH_LENGTH,
     )
 
 

@@ -5,8 +5,8 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView
 from gossip.dashboard.rows import (
-    PREVIEW,
-    SHOWN,
+    MAX_SHOWN,
+    PREVIEW_LENGTH,
     ago,
     clock,
     duration,
@@ -72,19 +72,19 @@ def test_entry_row_has_preview_indented_value_and_link() -> None:
 
 
 def test_large_value_is_truncated_with_note() -> None:
-    fits = entry_row(Entry("k", 1, b'"%b"' % (b"x" * (SHOWN - 2))), NOW)
-    assert (len(fits.value), fits.rest) == (SHOWN, "")
-    larger = entry_row(Entry("k", 1, b'"%b"' % (b"x" * (SHOWN - 1))), NOW)
+    fits = entry_row(Entry("k", 1, b'"%b"' % (b"x" * (MAX_SHOWN - 2))), NOW)
+    assert (len(fits.value), fits.rest) == (MAX_SHOWN, "")
+    larger = entry_row(Entry("k", 1, b'"%b"' % (b"x" * (MAX_SHOWN - 1))), NOW)
     assert (len(larger.value), larger.rest) == (
-        SHOWN,
+        MAX_SHOWN,
         "Showing the first 16,384 of 16,385 bytes.",
     )
 
 
 def test_truncation_drops_partial_multibyte_character() -> None:
-    row = entry_row(Entry("k", 1, b'"%b"' % ("€" * SHOWN).encode()), NOW)
-    assert row.preview == '"' + "€" * (PREVIEW - 1) + "…"
-    assert row.value == '"' + "€" * ((SHOWN - 1) // 3)
+    row = entry_row(Entry("k", 1, b'"%b"' % ("€" * MAX_SHOWN).encode()), NOW)
+    assert row.preview == '"' + "€" * (PREVIEW_LENGTH - 1) + "…"
+    assert row.value == '"' + "€" * ((MAX_SHOWN - 1) // 3)
 
 
 @pytest.mark.parametrize(

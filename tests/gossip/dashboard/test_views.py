@@ -19,7 +19,7 @@ from gossip.core.replica.entries import Entry
 from gossip.core.stats import Stats
 from gossip.dashboard.queries import VIEWS
 from gossip.dashboard.texts import REASONS, REFUSED, STALE
-from gossip.dashboard.views import PIPS
+from gossip.dashboard.views import MAX_DOTS
 from gossip.runtime.history import SAMPLE, Sample
 from gossip.utils.health_advice import OTHER, STATUSES
 from tests.support.fakes.fake_node import ME, NOW, FakeNode
@@ -326,10 +326,10 @@ async def test_pagination_links_preserve_other_query_parameters(
 async def test_overview_limits_number_of_member_dots_in_large_cluster(
     client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    for number in range(PIPS + 80):
+    for number in range(MAX_DOTS + 80):
         fake.know(f"0x{number:03}")
     text = await page(client)
-    assert text.count('<i data-status="active"></i>') == PIPS
+    assert text.count('<i data-status="active"></i>') == MAX_DOTS
     assert ">+80<" in text
 
 

@@ -109,7 +109,7 @@ def test_signal_closes_old_connection_of_receivers_but_not_of_job(
 async def test_all_entries_are_resent_after_receivers_fall_behind(
     received: list[tuple[Any, ...]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(watch, "QUEUED", 5_000)
+    monkeypatch.setattr(watch, "MAX_QUEUED_BYTES", 5_000)
     sending = asyncio.create_task(send_changes())
     await until(lambda: services.watch_counts().watching == 1)
     for number in range(100):
@@ -195,7 +195,7 @@ async def test_signals_are_sent_for_received_and_missed_messages(
     node: MemoryNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(signals, "RETRY_DELAY", 0.001)
-    monkeypatch.setattr(listeners, "QUEUED", 5_000)
+    monkeypatch.setattr(listeners, "MAX_QUEUED_BYTES", 5_000)
     heard: list[object] = []
 
     def received(message: services.Message, **_: Any) -> None:
@@ -226,7 +226,7 @@ async def test_writes_during_replay_cause_no_second_replay_and_no_stale_signal(
     received, monkeypatch
 ):
     """Together, the writes exceed the watch's limit. They change a key that is already listed."""
-    monkeypatch.setattr(watch, "QUEUED", 5_000)
+    monkeypatch.setattr(watch, "MAX_QUEUED_BYTES", 5_000)
     keys = [f"item/{number:02}" for number in range(20)]
     await services.abatch([services.Write(key, "old") for key in [*keys, "report"]])
 

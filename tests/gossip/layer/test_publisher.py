@@ -93,7 +93,7 @@ async def test_queued_changes_are_batched_into_size_limited_messages(layer: Laye
 
 async def test_consumer_detects_gap_when_publisher_falls_behind(layer: Layer) -> None:
     await layer.hang()
-    for number in range(watch.QUEUED // 100_000 + 1):
+    for number in range(watch.MAX_QUEUED_BYTES // 100_000 + 1):
         await services.aset(f"k{number}", "x" * 100_000)
     layer.open.set()
     assert [await layer.heard() for _ in range(2)] == [(False, ["first"]), (True, [])]

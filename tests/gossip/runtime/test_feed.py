@@ -6,8 +6,8 @@ from gossip.core.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
 from gossip.runtime.feed import Feed
 from gossip.runtime.watch import (
-    QUEUED,
-    RECORD,
+    ITEM_OVERHEAD,
+    MAX_QUEUED_BYTES,
     Change,
     ChangeFilter,
     ChangeKind,
@@ -163,7 +163,7 @@ async def test_invalid_resume_id_starts_watch_at_current_position(lost: str) -> 
 
 
 async def test_resume_buffer_evicts_oldest_changes_when_full() -> None:
-    size = RECORD + 2 + 1
+    size = ITEM_OVERHEAD + 2 + 1
     feed = Feed(ring=3 * size)
     watch = begin(feed)
     for number in range(4):
@@ -198,7 +198,7 @@ async def test_internal_watchers_have_separate_limit_and_are_excluded_from_stati
         begin(feed, internal)
     for _ in range(WATCHERS):
         begin(feed, ChangeFilter(prefix="other"))
-    feed.entry(written(0, b"1" * QUEUED))
+    feed.entry(written(0, b"1" * MAX_QUEUED_BYTES))
     assert feed.counts == WatchCounts(watching=WATCHERS, refused=0, dropped=0)
 
 
@@ -206,7 +206,7 @@ async def test_slow_watcher_is_dropped_without_affecting_others() -> None:
     feed = Feed()
     slow, idle, quick = begin(feed), begin(feed, ChangeFilter(prefix="other")), begin(feed)
     value = b'"%b"' % (b"x" * 131_000)
-    most = QUEUED // written_size(value)
+    most = MAX_QUEUED_BYTES // written_size(value)
     for number in range(most):
         feed.entry(written(number, value))
     while (await quick.batch())[-1].subject != f"k{most - 1}":
@@ -326,7 +326,7 @@ async def test_watcher_with_closed_event_loop_is_dropped_when_queue_overflows() 
     feed.watch(EVERYTHING, None, gone)
     gone.close()
     value = b'"%b"' % (b"x" * 131_000)
-    for number in range(QUEUED // written_size(value) + 1):
+    for number in range(MAX_QUEUED_BYTES // written_size(value) + 1):
         feed.entry(written(number, value))
     assert feed.counts.dropped == 1
 

@@ -4,7 +4,7 @@ from structlog.testing import capture_logs
 
 from gossip.core.effects import Fetch
 from gossip.core.events import Fetched
-from gossip.runtime.fetches import PARALLEL, FetchRunner
+from gossip.runtime.fetches import MAX_FETCHES, FetchRunner
 from gossip.runtime.interfaces import Fetcher, FetchRefused
 from gossip.runtime.tasks import Tasks
 from tests.support.waiting import until
@@ -59,13 +59,13 @@ class Gate:
 async def test_fetches_beyond_concurrency_limit_wait_and_start_in_order() -> None:
     gate, answered, under_way = Gate(), list[Fetched](), Tasks()
     fetches = FetchRunner(gate, answered.append)
-    urls = [fetch(f"peer-{number}").url for number in range(PARALLEL + 2)]
-    for number in range(PARALLEL + 2):
+    urls = [fetch(f"peer-{number}").url for number in range(MAX_FETCHES + 2)]
+    for number in range(MAX_FETCHES + 2):
         under_way.start(fetches.run(fetch(f"peer-{number}")))
-    await until(lambda: len(gate.under_way) == PARALLEL)
-    assert list(gate.under_way) == urls[:PARALLEL]
+    await until(lambda: len(gate.under_way) == MAX_FETCHES)
+    assert list(gate.under_way) == urls[:MAX_FETCHES]
     gate.under_way[urls[1]].set_result(b"{}")
-    await until(lambda: len(gate.under_way) > PARALLEL)
-    assert list(gate.under_way) == urls[: PARALLEL + 1]
+    await until(lambda: len(gate.under_way) > MAX_FETCHES)
+    assert list(gate.under_way) == urls[: MAX_FETCHES + 1]
     await under_way.stop()
     assert [answer.url for answer in answered] == [urls[1]], "the others were cancelled"

@@ -6,7 +6,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from gossip.core.user_messages import DeliveredMessage
-from gossip.runtime.listeners import QUEUED, Listeners, Topics
+from gossip.runtime.listeners import MAX_QUEUED_BYTES, Listeners, Topics
 from gossip.runtime.watch import WatchRefused
 from gossip.runtime.watchers import MAX_HELD_BYTES
 
@@ -15,7 +15,7 @@ async def test_total_memory_limit_drops_stalled_listeners_and_keeps_active_one()
     listeners, loop, value = Listeners(), asyncio.get_running_loop(), b"1" * 131_072
     stalled = [listeners.listen(Topics(topic), loop) for topic in "abcdefgh"]
     prompt = listeners.listen(Topics(), loop)
-    assert MAX_HELD_BYTES / len(stalled) < QUEUED, "none reaches its own bound"
+    assert MAX_HELD_BYTES / len(stalled) < MAX_QUEUED_BYTES, "none reaches its own bound"
     for topic in "abcdefgh" * (MAX_HELD_BYTES // len(value) // len(stalled) + 1):
         listeners.deliver([DeliveredMessage("b", topic, value)])
         assert (await anext(prompt)).key == topic

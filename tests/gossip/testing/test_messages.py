@@ -192,7 +192,7 @@ async def test_listener_receives_burst_of_10000_messages_and_key_watch_still_wor
 def test_slow_listener_raises_watch_ended(
     node: MemoryNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(listeners, "QUEUED", 5_000)
+    monkeypatch.setattr(listeners, "MAX_QUEUED_BYTES", 5_000)
     messages = services.listen()
     for number in range(20):
         node.deliver("b", "a", number)

@@ -2,7 +2,7 @@
 # variables. A line that starts with `##@` becomes a heading in `make help`.
 
 ##@ More tests
-.PHONY: test-full test-rest test-quick coverage
+.PHONY: test-full test-rest coverage
 
 ALL := -o testpaths=tests
 
@@ -11,8 +11,6 @@ test-full: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## Run all tests (as root, this
 
 test-rest: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## Like `make test-full`, but skip the quick tests, which `make test` runs
 	@$(PYTEST) $(ALL) -m "not quick" $(ARGS)
-
-test-quick: test ## An alias for `make test`
 
 # Print the report even if tests fail. Measuring coverage makes the nodes slower and increases their
 # memory use, which can cause failures.

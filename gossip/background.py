@@ -89,31 +89,6 @@ async def _start_with_own_thread(tasks: Tasks, jobs: list[Job]) -> None:
         tasks.start(keep_running(job))
 
 
-class WithJobs:
-    """Wraps a lifecycle object so that the jobs start after `begin` and stop before `finish`.
-
-    Deprecated, because a node now runs the jobs itself.
-    """
-
-    def __init__(self, lifecycle: Any) -> None:
-        self._lifecycle = lifecycle
-        self._tasks = Tasks()
-
-    async def prepare(self) -> None:
-        await self._lifecycle.prepare()
-
-    async def begin(self) -> None:
-        await self._lifecycle.begin()
-        start(self._tasks)
-
-    async def wait_failed(self) -> None:
-        await self._lifecycle.wait_failed()
-
-    async def finish(self) -> None:
-        await self._tasks.stop_gently()
-        await self._lifecycle.finish()
-
-
 def _is_cancelled() -> bool:
     """Return True if the current task was cancelled, rather than a task that it was awaiting."""
     task = asyncio.current_task()

@@ -10,11 +10,11 @@ Daphne and Twisted are imported inside functions, because other servers import t
 import asyncio
 import os
 import traceback
-from collections.abc import Callable, Coroutine, MutableMapping, Sequence
+from collections.abc import Callable, Coroutine
 from typing import Any, Final
 
 from gossip.core.errors import ConfigurationError
-from gossip.host.launch import Launch, launch
+from gossip.host.launch import launch
 from gossip.host.servers import server_internals
 from gossip.utils.process_detection import is_tested
 
@@ -104,20 +104,3 @@ def with_reactor(main: Callable[[asyncio.Event], Coroutine[Any, Any, int | None]
 
     # Don't use `callWhenRunning`, which calls the function before the event loop is running.
     reactor.callLater(0, start)
-
-
-def is_running() -> bool:
-    """Return True if this process is the `daphne` command.
-
-    This function and `settle_address` exist for backward compatibility. The `asgi.py` of releases
-    before 0.8 calls them, and users who have edited that file keep it when they upgrade.
-    """
-    return launch().command == "daphne"
-
-
-def settle_address(environ: MutableMapping[str, str], arguments: Sequence[str]) -> None:
-    """Set `PORT` and `HOST` from Daphne's arguments, or check them if they are already set.
-
-    This function remains because the `asgi.py` of releases before 0.8 calls it.
-    """
-    Launch("daphne", arguments).settle(environ)

@@ -25,12 +25,7 @@ from gossip.runtime.watch import (
     WatchEnded,
     WatchRefused,
 )
-from gossip.runtime.watchers import (
-    MAX_HELD_BYTES,
-    WATCHERS,  # noqa: F401  (version 0.1 had it here)
-    WatchCounts,
-    Watchers,
-)
+from gossip.runtime.watchers import MAX_HELD_BYTES, WatchCounts, Watchers
 
 BUFFER_BYTES: Final = 2 * 1_048_576
 """The size in bytes of the buffer of recent changes. It can hold the largest batch of writes."""

@@ -8,8 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from gossip.deprecated import MOVED
-
 ROOT = Path(__file__).parents[2]
 MODULES = sorted((ROOT / "gossip").rglob("*.py"))
 
@@ -30,7 +28,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "consumers": {"conf", "core", "runtime", "utils"},
     "routing": {"consumers", "runtime", "utils"},
     "rpc": {"conf", "consumers", "core", "runtime", "stores", "transport", "utils"},
-    "services": {"core", "deprecated", "runtime", "utils"},
+    "services": {"core", "runtime", "utils"},
     "cache": {"core", "services"},
     "constance": {"cache", "services", "utils"},
     "layer": {"core", "rpc", "services", "utils"},
@@ -57,10 +55,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("api", "conf", "core", "formats", "host", "runtime", "services", "sim", "stores"),
         "utils",
     },
-    # Modules that keep old import paths working.
-    "deprecated": {"core", "runtime"},
     "scaled": {"host"},
-    "variables": {"conf", "core"},
 }
 """Maps each layer (a top-level module or package of `gossip`) to the layers that it may import."""
 
@@ -98,8 +93,6 @@ PURE_PART = {
 
 
 def layer(path: Path) -> str:
-    if ".".join(path.relative_to(ROOT).with_suffix("").parts) in MOVED:
-        return "deprecated"
     return path.relative_to(ROOT / "gossip").parts[0].removesuffix(".py")
 
 

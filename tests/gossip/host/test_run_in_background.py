@@ -9,29 +9,11 @@ from django.db import connections
 from structlog.testing import capture_logs
 
 from gossip import background
-from gossip.background import WithJobs, run_in_background
+from gossip.background import run_in_background
+from gossip.runtime.tasks import Tasks
 from gossip.services import Unavailable
 from tests.gossip.stores.databases import database_on
 from tests.support.waiting import DEADLINE, until
-
-
-class Lifecycle:
-    """A fake node lifecycle that records its calls in a list, to which the jobs also append."""
-
-    def __init__(self, ran: list[str]) -> None:
-        self.ran = ran
-
-    async def prepare(self) -> None:
-        self.ran.append("prepare")
-
-    async def begin(self) -> None:
-        self.ran.append("begin")
-
-    async def wait_failed(self) -> None:
-        await asyncio.Event().wait()
-
-    async def finish(self) -> None:
-        self.ran.append("finish")
 
 
 @pytest.fixture(autouse=True)
@@ -41,7 +23,7 @@ def jobs(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(background, "FIRST_PAUSE", 0.001)
 
 
-async def test_job_starts_after_node_and_is_cancelled_before_shutdown() -> None:
+async def test_running_job_is_cancelled_at_shutdown() -> None:
     ran: list[str] = []
 
     @run_in_background
@@ -52,12 +34,11 @@ async def test_job_starts_after_node_and_is_cancelled_before_shutdown() -> None:
         finally:
             ran.append("job cancelled")
 
-    living = WithJobs(Lifecycle(ran))
-    await living.prepare()
-    await living.begin()
+    tasks = Tasks()
+    background.start(tasks)
     await until(lambda: "job" in ran)
-    await living.finish()
-    assert ran == ["prepare", "begin", "job", "job cancelled", "finish"]
+    await tasks.stop_gently()
+    assert ran == ["job", "job cancelled"]
 
 
 async def test_failed_job_is_logged_and_restarted() -> None:
@@ -70,11 +51,11 @@ async def test_failed_job_is_logged_and_restarted() -> None:
             raise failures.pop(0)
         done.set()
 
-    living = WithJobs(Lifecycle([]))
+    tasks = Tasks()
     with capture_logs() as logs:
-        await living.begin()
+        background.start(tasks)
         await done.wait()
-        await living.finish()
+        await tasks.stop_gently()
     assert [(line["event"], line["log_level"]) for line in logs] == [
         ("job_failed", "warning"),
         ("job_failed", "error"),
@@ -92,11 +73,11 @@ async def test_job_is_restarted_after_awaiting_cancelled_task() -> None:
             await other
         done.set()
 
-    living = WithJobs(Lifecycle([]))
-    await living.begin()
+    tasks = Tasks()
+    background.start(tasks)
     async with asyncio.timeout(DEADLINE):
         await done.wait()
-    await living.finish()
+    await tasks.stop_gently()
 
 
 @pytest.mark.full
@@ -157,11 +138,11 @@ async def test_job_that_returns_is_not_restarted() -> None:
     async def job() -> None:
         ran.append("job")
 
-    living = WithJobs(Lifecycle(ran))
-    await living.begin()
+    tasks = Tasks()
+    background.start(tasks)
     await asyncio.sleep(0.05)
-    await living.finish()
-    assert ran == ["begin", "job", "finish"]
+    await tasks.stop_gently()
+    assert ran == ["job"]
 
 
 def test_non_async_job_raises_type_error() -> None:

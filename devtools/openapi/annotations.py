@@ -118,10 +118,6 @@ _OF_ERRORS: Final = (
     ),
     _header("Retry-After", "Seconds to wait before retrying", response=[429, 503]),
 )
-_DEPRECATION: Final = _header(
-    "Deprecation", "When this endpoint was deprecated (RFC 9745)", response=[200, 404]
-)
-_SUCCESSOR: Final = _header("Link", "The endpoint that replaces this one", response=[200])
 _WRITTEN: Final = OpenApiResponse(
     bodies.WrittenSerializer,
     "The change is saved to disk and is being replicated to the other nodes",
@@ -320,7 +316,7 @@ OPERATIONS: Final = {
         [OpenApiParameter("id", str, "path", description="The `nodeId`, percent-encoded")],
     ),
     "GET /gossip/stats": OperationSpec(
-        "cluster", _ok("Stats", "The counters", stats=bodies.AnnotatedStatsSerializer())
+        "cluster", _ok("Stats", "The counters", stats=serializers.StatsSerializer())
     ),
     "GET /gossip/health": OperationSpec(
         "cluster",
@@ -359,22 +355,10 @@ OPERATIONS: Final = {
         (400, 401),
     ),
     "GET /p2p/peers": OperationSpec(
-        "old",
-        _ok("OldPeers", "The members", peers=serializers.OldPeerSerializer(many=True)),
-        parameters=(_DEPRECATION, _SUCCESSOR),
+        "p2p", _ok("OldPeers", "The members", peers=serializers.OldPeerSerializer(many=True))
     ),
     "GET /p2p/stats": OperationSpec(
-        "old",
-        _ok("OldStats", "The counters", stats=serializers.OldStatsSerializer()),
-        parameters=(_DEPRECATION, _SUCCESSOR),
-    ),
-    "GET /gossip/aside": OperationSpec(
-        "old",
-        _ok("Aside", "An empty list", aside=bodies.DeferredSerializer(many=True)),
-        parameters=[_DEPRECATION],
-    ),
-    "DELETE /gossip/aside/{key}": OperationSpec(
-        "old", {}, (400, 401, 403, 404), (_KEY, _DEPRECATION)
+        "p2p", _ok("OldStats", "The counters", stats=serializers.OldStatsSerializer())
     ),
 }
 
@@ -399,9 +383,6 @@ class NodeSchema(AutoSchema):
 
     def get_tags(self) -> list[str]:
         return [self.operation.tag]
-
-    def is_deprecated(self) -> bool:
-        return self.operation.tag == "old"
 
     def get_auth(self) -> list[dict[str, Any]]:
         # Document the token as optional, because the node's settings decide whether it is needed.

@@ -13,7 +13,7 @@ from drf_spectacular.utils import (
 )
 from rest_framework import serializers
 
-from gossip.api.serializers import CountField, StatsSerializer, TimeField
+from gossip.api.serializers import CountField, TimeField
 from gossip.core.replica.entries import MAX_VERSION
 from gossip.services import LIMITS, LONGEST_TTL, LONGEST_WAIT
 from gossip.utils.http_errors import HINTS, Effect
@@ -78,11 +78,6 @@ def _version(**kwargs: Any) -> serializers.IntegerField:
 
 def _key() -> serializers.CharField:
     return serializers.CharField(min_length=1, max_length=LIMITS.key)
-
-
-@extend_schema_serializer(deprecate_fields=["setAside"], component_name="Stats")
-class AnnotatedStatsSerializer(StatsSerializer):
-    pass
 
 
 class _ExplainedSerializer(serializers.Serializer[Any]):
@@ -269,12 +264,6 @@ class EntrySerializer(serializers.Serializer[Any]):
     version = _version()
     timestamp = _version()
     expiresAt = _version(required=False)
-
-
-class DeferredSerializer(serializers.Serializer[Any]):
-    key = _key()
-    version = _version()
-    origin = serializers.CharField(allow_null=True)
 
 
 # Use `inline_serializer`, because a field named `data` in a class would hide `Serializer.data`.

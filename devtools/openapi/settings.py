@@ -20,7 +20,10 @@ SPECTACULAR_SETTINGS = {
         {"name": "messages", "description": "Messages and queries, which are never stored"},
         {"name": "cluster", "description": "Members, their tags, and health"},
         {"name": "operation", "description": "For orchestrators, monitoring and tools"},
-        {"name": "old", "description": "Deprecated, and kept for older clients"},
+        {
+            "name": "p2p",
+            "description": "For clients of the earlier P2P implementation",
+        },
     ],
     "APPEND_COMPONENTS": {
         "securitySchemes": {

@@ -216,8 +216,6 @@ def _node_metrics(
             "Keys whose database rows were corrupt, and that have no valid entry yet.",
             overview.damaged,
         ),
-        ("gossip_withheld_keys", "Deprecated, and always 0.", 0),
-        ("gossip_set_aside", "Deprecated, and always 0.", 0),
         ("gossip_links", "Open connections to other nodes.", overview.links),
         (
             "gossip_self_doubt",
@@ -385,13 +383,6 @@ def _runtime_metrics(vitals: Vitals) -> Iterator[Metric]:
     if vitals.worker:
         info = {"process": vitals.worker}
         yield InfoMetricFamily("gossip_worker", "The process that runs the node.", info)
-    for name in ("resent", "dropped", "failures") if vitals.layer else ():
-        zeros = CounterMetricFamily(
-            f"gossip_layer_{name}", "Deprecated, and always 0.", labels=["side"]
-        )
-        for side in vitals.layer:
-            zeros.add_metric([side], 0)
-        yield zeros
 
 
 def _restart_metrics(crashes: int | None) -> Iterator[Metric]:

@@ -213,10 +213,6 @@ class HistoryQuerySerializer(QueryParamsSerializer):
         return min(limit, HISTORY_MAX_LIMIT)
 
 
-class SchemaQuerySerializer(QueryParamsSerializer):
-    omitDeprecated = FlagParameter(help_text="Leave out deprecated requests and fields")
-
-
 class ObjectSerializer(serializers.Serializer[T]):
     """A fast serializer whose fields read plain attributes of an object.
 
@@ -293,7 +289,7 @@ class PeerSerializer(ObjectSerializer[MemberView]):
 
 
 class OldPeerSerializer(ObjectSerializer[MemberView]):
-    """A member, in the format of the deprecated `/p2p/peers`."""
+    """A member, in the format of `/p2p/peers`."""
 
     nodeId = serializers.CharField(source="record.node_id")
     publicKey = serializers.CharField(source="record.public_key")
@@ -352,7 +348,6 @@ class StatsSerializer(ObjectSerializer[StatsSource]):
         "answer_timeout", help_text="The current probe timeout in milliseconds"
     )
     keys = CountField(source="overview.live")
-    setAside = serializers.SerializerMethodField("set_aside", help_text="Always 0")
     links = CountField(source="overview.links")
     watchers = CountField(source="watchers.watching")
     watchersRefused = CountField(source="watchers.refused")
@@ -376,15 +371,12 @@ class StatsSerializer(ObjectSerializer[StatsSource]):
     def answer_timeout(self, counters: StatsSource) -> int:
         return round(counters.overview.answer_timeout * 1000)
 
-    def set_aside(self, _counters: StatsSource) -> int:
-        return 0
-
     def by_reason(self, counters: StatsSource) -> dict[str, int]:
         return dict(sorted(counters.overview.stats.refused.items()))
 
 
 class OldStatsSerializer(serializers.Serializer[dict[str, Any]]):
-    """Counters, in the format of the deprecated `/p2p/stats`."""
+    """Counters, in the format of `/p2p/stats`."""
 
     activePeers = CountField(source="overview.active")
     activeConnections = CountField(source="overview.links")

@@ -24,8 +24,6 @@ VIEWS: Final[dict[str, type[NodeView]]] = {
     "gossip/history": cluster.HistoryView,
     "gossip/state": data.StateView,
     "gossip/export": data.ExportView,
-    "gossip/aside": data.AsideView,
-    "gossip/aside/<key>": data.AsideKeyView,
     "gossip/events": streams.EventsView,
     "p2p/peers": cluster.OldPeersView,
     "p2p/stats": cluster.OldStatsView,

@@ -176,8 +176,6 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     """The number of members that shut down cleanly and are no longer listed, but may return."""
     members_root: str = ""
     """The root hash of the member table. It changes with any member's entry, including its tags."""
-    aside: int = 0
-    """Deprecated, and always 0."""
     heartbeats_sent: int
     stats: Stats
     self_doubt: int = 0
@@ -197,8 +195,6 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     """Whether the initial sync has finished, and no entries are missing because of the quota."""
     damaged: int = 0
     """The number of keys whose database rows were corrupt, and that have no valid entry yet."""
-    withheld: int = 0
-    """Deprecated, and always 0."""
     stale: str | None = None
     """Why this node's data may be incomplete, or None. See `Node.stale`."""
     reasons: tuple[str, ...]

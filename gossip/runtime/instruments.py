@@ -53,19 +53,6 @@ def resident_memory() -> int | None:
         return None
 
 
-class LayerCounts(msgspec.Struct, frozen=True):
-    """Deprecated, and always 0: calls between a node's processes don't use the channel layer."""
-
-    resent: int = 0
-    dropped: int = 0
-    failures: int = 0
-
-    def __add__(self, other: "LayerCounts") -> "LayerCounts":
-        return LayerCounts(
-            self.resent + other.resent, self.dropped + other.dropped, self.failures + other.failures
-        )
-
-
 class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     """Performance metrics of the process that runs the node, as returned by `vitals`."""
 
@@ -105,8 +92,6 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     Standbys aren't counted, and a process with two RPC clients counts twice. Without Redis, this is
     always 0.
     """
-    layer: dict[str, LayerCounts] = {}
-    """Deprecated. If `worker` is set, this maps `"web"` and `"worker"` to counts of zero."""
     resident_memory: int | None = None
     """The resident memory of the process that runs the node, in bytes.
 

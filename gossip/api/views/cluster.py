@@ -29,9 +29,6 @@ from gossip.core.stats import MemberView
 SERIALIZE_STEP: Final = 250
 """The number of list items that a view serializes before it lets other tasks run."""
 
-# The `Deprecation` header (RFC 9745) of the `/p2p/` endpoints: 2026-11-22 as a Unix time.
-_DEPRECATED = "@1795305600"
-
 _META: Final = "__meta_gossip_"
 _WITH_METRICS: Final = frozenset({NATIVE, "gx1"})
 """A member serves `/metrics` if it announces one of these capabilities.
@@ -163,28 +160,28 @@ class HistoryView(NodeView):
 
 
 class OldPeersView(NodeView):
-    """Serves the deprecated member list at `/p2p/peers`."""
+    """Serves `/p2p/peers`, for clients of the P2P implementation that gossip replaced."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     serializer = serializers.OldPeerSerializer()
 
     async def get(self, _request: Request) -> Response:
-        """List the active members, in the deprecated format."""
+        """List the active members, in the P2P format."""
         peers = await _many(self.serializer, await services.amembers("active"))
-        return Response({"success": True, "peers": peers}, headers=_deprecated("/gossip/peers"))
+        return Response({"success": True, "peers": peers})
 
 
 class OldStatsView(NodeView):
-    """Serves the deprecated statistics at `/p2p/stats`."""
+    """Serves `/p2p/stats`, for clients of the P2P implementation that gossip replaced."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     serializer = serializers.OldStatsSerializer()
 
     async def get(self, _request: Request) -> Response:
-        """Get the statistics of this node, in the deprecated format."""
+        """Get the statistics of this node, in the P2P format."""
         counters = {"overview": await services.aoverview(), "port": settings.GOSSIP.port}
         stats = self.serializer.to_representation(counters)
-        return Response({"success": True, "stats": stats}, headers=_deprecated("/gossip/stats"))
+        return Response({"success": True, "stats": stats})
 
 
 async def _many(serializer: Serializer[Any], objects: Sequence[object]) -> list[dict[str, Any]]:
@@ -216,15 +213,11 @@ async def _this_node() -> MemberView:
     )
 
 
-def _deprecated(successor: str) -> dict[str, str]:
-    return {"Deprecation": _DEPRECATED, "Link": f'<{successor}>; rel="successor-version"'}
-
-
 def _without_keys(reason: str) -> str:
     kind = kind_of(reason)
-    # The descriptions of these three health problems can contain key names, so return only the
-    # problem's name, such as `damaged`. `withheld` comes from workers that still run version 0.3.
-    return kind if kind in {Problem.DAMAGED, Problem.FUTURE, "withheld"} else reason
+    # The descriptions of these two health problems can contain key names, so return only the
+    # problem's name, such as `damaged`.
+    return kind if kind in {Problem.DAMAGED, Problem.FUTURE} else reason
 
 
 def target_groups(members: Iterable[MemberView]) -> list[dict[str, object]]:

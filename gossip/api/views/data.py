@@ -16,7 +16,6 @@ import msgspec
 from django.conf import settings
 from django.http.response import HttpResponseBase
 from rest_framework.request import Request
-from rest_framework.response import Response
 
 from gossip import services
 from gossip.api import batches, parsers, scopes, throttling
@@ -46,9 +45,6 @@ from gossip.core.wire.encoding import encode_entry
 from gossip.formats.export import FIRST_LINE, last_line
 from gossip.services.batches import abatch_counted, amerge_counted
 from gossip.services.writes import adelete_counted, aset_counted
-
-# The `Deprecation` header (RFC 9745) of the `/gossip/aside` endpoints: 2026-12-25 as a Unix time.
-_DEPRECATED = {"Deprecation": "@1798156800"}
 
 _encode = msgspec.json.Encoder().encode
 
@@ -198,30 +194,6 @@ class ExportView(NodeView):
         if not query["partial"]:
             _require_all_keys(await services.aoverview())
         return chunked(_lines(found), "application/x-ndjson")
-
-
-class AsideView(NodeView):
-    """Serves the deprecated `/gossip/aside` for older clients. The list is always empty."""
-
-    needs: ClassVar = {"GET": AccessLevel.READ}
-    checks_data_options = True
-
-    async def get(self, _request: Request) -> HttpResponseBase:
-        """List deferred updates: always empty, because nodes no longer defer updates."""
-        return Response({"success": True, "aside": []}, headers=_DEPRECATED)
-
-
-class AsideKeyView(NodeView):
-    """Serves the deprecated `/gossip/aside/:key` for older clients. It deletes nothing."""
-
-    needs: ClassVar = {"DELETE": AccessLevel.WRITE}
-
-    async def delete(self, request: Request, key: str) -> HttpResponseBase:
-        """Discard a deferred update: always 404, because nodes no longer defer updates."""
-        name = services.checked_key(parsers.key_in_path(request, key))
-        require_right(request, "write", name)
-        message = str(services.UnknownKey(name))
-        return failure(404, message, headers=_DEPRECATED, reason="missing-key")
 
 
 async def _set(

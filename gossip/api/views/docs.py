@@ -13,8 +13,7 @@ from rest_framework.request import Request
 import gossip
 from gossip.api.access_rules import AccessLevel
 from gossip.api.responses import failure, json_text, own_sources
-from gossip.api.schema import document, omit_deprecated
-from gossip.api.serializers import SchemaQuerySerializer
+from gossip.api.schema import document
 from gossip.api.views.base import NodeView
 
 _OURS: Final = own_sources()
@@ -35,15 +34,12 @@ class SchemaView(NodeView):
     """Serves the OpenAPI document at `/api/schema`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
-    query = SchemaQuerySerializer()
     sends_age = False
     sends_stale = False
 
     async def get(self, request: Request) -> HttpResponseBase:
         """Get this OpenAPI document."""
         described = document()
-        if self.query.read(request)["omitDeprecated"]:
-            omit_deprecated(described)
         # Add the URL prefix to the document, for a node that is served or included under a subpath.
         root = quote(request.path.rstrip("/").removesuffix("/api/schema"))
         if url := root or settings.GOSSIP.path_prefix:
@@ -66,7 +62,7 @@ class DocsView(NodeView):
         from django.template.loader import get_template
 
         root = request.path.rstrip("/").removesuffix("api/docs")
-        schema = f"{root}api/schema?omitDeprecated=true"
+        schema = f"{root}api/schema"
         shown = {"software": gossip.__version__, "schema": schema, "root": root}
         body = get_template("gossip/docs.html").render(shown).encode()
         return HttpResponse(body, headers=PAGE_HEADERS | {"Content-Length": str(len(body))})

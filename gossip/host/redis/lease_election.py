@@ -35,7 +35,7 @@ from gossip.host.redis.store_check import Match
 from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.server import Address, RpcServer, serve_locally
 from gossip.runtime.engine import Engine
-from gossip.runtime.instruments import LayerCounts, Vitals
+from gossip.runtime.instruments import Vitals
 from gossip.runtime.tasks import cancel, in_thread
 from gossip.runtime.timers import instant
 from gossip.stores.identity import resolve
@@ -238,11 +238,7 @@ class LeaseElection:
         def complete(vitals: Vitals) -> Vitals:
             clients = remote.processes + local.processes
             return msgspec.structs.replace(
-                vitals,
-                worker=self._process,
-                standby_since=standby.since,
-                web_processes=clients,
-                layer=dict.fromkeys(("web", "worker"), LayerCounts()),
+                vitals, worker=self._process, standby_since=standby.since, web_processes=clients
             )
 
         listened, announced = await in_thread(lambda: worker_hosts(settings))

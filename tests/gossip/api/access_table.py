@@ -5,7 +5,7 @@ from tests.support.clients.api_tokens import ANY_TOKEN, ANYBODY, MAY_LIST, UNSCO
 PROBES = ("/health", "/healthz", "/readyz", "/ws")
 
 FOR_ANY_TOKEN = (
-    *("/gossip/events", "/gossip/aside"),
+    "/gossip/events",
     *("/gossip/peers", "/gossip/tags", "/gossip/health", "/gossip/stats", "/metrics"),
     *("/p2p/peers", "/p2p/stats", "/api/schema", "/api/docs", "/help"),
 )
@@ -21,7 +21,6 @@ REQUESTS: list[tuple[str, str, bytes, set[str]]] = [
     ("GET", "/gossip/data/shop/k", b"", UNSCOPED | {"read", "write"}),
     ("PUT", "/gossip/data/shop/k", b"1", {"api", "write"}),
     ("DELETE", "/gossip/data/shop/k", b"", {"api", "write"}),
-    ("DELETE", "/gossip/aside/shop/k", b"", {"api", "write"}),
     ("POST", "/gossip/data", WRITE, {"api", "write"}),
     ("POST", "/gossip/data", b"key=shop/k&value=1", {"api", "write"}),
     ("POST", "/gossip/batch", b'{"writes":[%b]}' % WRITE, {"api", "write"}),

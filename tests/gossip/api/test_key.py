@@ -96,7 +96,7 @@ async def test_an_invalid_key_is_refused(fake: FakeNode, method: str, raw: bytes
     "line",
     [
         *("GET data", "PUT data", "DELETE data"),
-        *("PUT tags", "DELETE tags", "DELETE peers", "DELETE aside"),
+        *("PUT tags", "DELETE tags", "DELETE peers"),
     ],
 )
 async def test_final_slash_gets_400_naming_both_spellings(

@@ -11,7 +11,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from gossip.core.stats import COUNTERS, Stats
-from gossip.runtime.instruments import Histogram, LayerCounts
+from gossip.runtime.instruments import Histogram
 from tests.support.child_process import ROOT, run_python
 from tests.support.fakes.fake_node import FakeNode
 from tests.support.system import needs_proc
@@ -84,7 +84,7 @@ async def test_metrics_report_data_size_quota_completeness_and_damaged_keys(
 ) -> None:
     fake.set_overview(state_bytes=700, max_state_bytes=1_000, complete=False, damaged=2)
     found = await samples(client)
-    names = ("state_bytes", "max_state_bytes", "complete", "damaged_keys", "withheld_keys")
+    names = ("state_bytes", "max_state_bytes", "complete", "damaged_keys")
     assert [found[f"gossip_{name}", ""] for name in names] == [700, 1_000, 0, 2, 0]
     stats = (await client.get("/gossip/stats")).json()["stats"]
     assert (stats["stateBytes"], stats["maxStateBytes"]) == (700, 1_000)
@@ -146,16 +146,6 @@ async def test_the_metrics_count_the_web_processes(
 ) -> None:
     fake.set_vitals(web_processes=3)
     assert (await samples(client))["gossip_web_processes", ""] == 3
-
-
-async def test_deprecated_channel_layer_counters_are_reported_as_zero(
-    client: httpx.AsyncClient, fake: FakeNode
-) -> None:
-    assert "gossip_layer_" not in (await client.get("/metrics")).text
-    fake.set_vitals(layer={"web": LayerCounts()})
-    found = await samples(client)
-    for name in ("resent", "dropped", "failures"):
-        assert found[f"gossip_layer_{name}_total", "web"] == 0
 
 
 @needs_proc

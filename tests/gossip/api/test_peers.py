@@ -102,7 +102,7 @@ async def test_an_unknown_status_is_refused(client: httpx.AsyncClient) -> None:
 
 
 @pytest.mark.usefixtures("cluster")
-async def test_the_deprecated_list_of_peers_omits_this_node(client: httpx.AsyncClient) -> None:
+async def test_p2p_list_of_peers_omits_this_node(client: httpx.AsyncClient) -> None:
     answer = await client.get("/p2p/peers")
     assert answer.json() == {
         "success": True,
@@ -120,8 +120,6 @@ async def test_the_deprecated_list_of_peers_omits_this_node(client: httpx.AsyncC
             }
         ],
     }
-    assert answer.headers["Deprecation"].startswith("@")
-    assert answer.headers["Link"] == '</gossip/peers>; rel="successor-version"'
 
 
 @pytest.mark.parametrize("path", ["/gossip/peers", "/p2p/peers"])

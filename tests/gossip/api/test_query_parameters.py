@@ -69,8 +69,6 @@ async def test_put_and_delete_with_if_version_need_the_current_version(
         ("GET", "/gossip/data/k?prefix=k"),
         ("GET", "/gossip/data?ttl=2"),
         ("GET", "/gossip/state?ifVersion=1"),
-        ("GET", "/gossip/aside?limit=1"),
-        ("DELETE", "/gossip/aside/k?ifVersion=1"),
     ],
 )
 async def test_option_meant_for_another_endpoint_or_method_gets_400(

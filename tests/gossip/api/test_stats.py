@@ -52,9 +52,7 @@ async def test_the_stats_count_refusals_by_reason(
     assert stats["links"] == 3
 
 
-async def test_the_deprecated_stats_have_four_fields(
-    client: httpx.AsyncClient, fake: FakeNode
-) -> None:
+async def test_p2p_stats_have_four_fields(client: httpx.AsyncClient, fake: FakeNode) -> None:
     fake.know("0xa")
     fake.set_overview(links=2)
     answer = await client.get("/p2p/stats/")
@@ -63,4 +61,3 @@ async def test_the_deprecated_stats_have_four_fields(
         "success": True,
         "stats": {"activePeers": 1, "activeConnections": 2, "port": number, "apiPort": number},
     }
-    assert answer.headers["Deprecation"].startswith("@")

@@ -250,10 +250,10 @@ def test_node_and_web_process_reload_changed_tokens_file(tmp_path: Path, file: P
 async def test_health_and_readiness_hide_key_names_from_scoped_token(
     shop: httpx.AsyncClient, fake: FakeNode, node
 ) -> None:
-    reasons = "damaged: 'a/1': the stored rows failed their check", "withheld: 'c/1': old"
+    reasons = "damaged: 'a/1': the stored rows failed their check", "future: 'c/1'"
     fake.set_overview(reasons=reasons)
     fake.ready, node.reasons = False, reasons
-    assert (await shop.get("/gossip/health")).json()["health"]["reasons"] == ["damaged", "withheld"]
+    assert (await shop.get("/gossip/health")).json()["health"]["reasons"] == ["damaged", "future"]
     assert "a/1" not in (await shop.get("/readyz")).text
 
 

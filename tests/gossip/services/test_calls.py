@@ -327,14 +327,6 @@ async def test_a_member_can_be_forgotten_unless_it_is_connected(fake: FakeNode) 
         await services.aforget("0xb")
 
 
-async def test_deprecated_aside_functions_find_no_deferred_updates(fake: FakeNode) -> None:
-    assert await services.aaside() == await asyncio.to_thread(services.aside) == []
-    with pytest.raises(UnknownKey):
-        await services.adrop_aside("k")
-    with pytest.raises(UnknownKey):
-        await asyncio.to_thread(services.drop_aside, "k")
-
-
 # Watching
 
 

@@ -111,7 +111,6 @@ def valid_arguments(family, name, folder):
         "default": "text",
         "delta": 1,
         "dry_run": True,
-        "end_if_withheld": False,
         "entries": {key: value} if family == "testing" else [entry],
         "exact": False,
         "if_absent": False,

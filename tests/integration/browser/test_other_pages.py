@@ -44,7 +44,6 @@ def test_api_docs_page_lists_every_operation_and_can_send_request(
         method in {"get", "post", "put", "delete"}
         for path in document()["paths"].values()
         for method in path
-        if not path[method].get("deprecated")
     )
     expect(page.locator(".opblock")).to_have_count(operations)
     expect(page.get_by_role("button", name="Schemas")).to_have_attribute("aria-expanded", "false")

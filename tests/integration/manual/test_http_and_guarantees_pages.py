@@ -18,7 +18,7 @@ from tests.support.waiting import eventually
 PAGE = "docs/reference/http.md"
 FIRST_ID, SECOND_ID = "0xbc5f5565…", "0x0f00c39a…"
 """The IDs of the two nodes in the examples."""
-DEPRECATED_ROUTES = {"gossip/aside", "gossip/aside/<key>", "p2p/peers", "p2p/stats"}
+P2P_ROUTES = {"p2p/peers", "p2p/stats"}
 REPLY_TOPIC = r"_reply/\w+"
 VARYING_TEXT = re.compile(rf"0x[0-9a-f]+…|\d{{4}}-\d\d-\d\dT[\d:.]+Z|\b\d{{13}}\b|{REPLY_TOPIC}")
 """Matches text that differs between runs: public keys, times, versions and reply topics."""
@@ -153,7 +153,7 @@ def test_http_examples_return_documented_responses(manual_shell: CheckoutShell) 
     reader.check_streams()
 
 
-@pytest.mark.parametrize("route", sorted(VIEWS.keys() - {"api/docs"} - DEPRECATED_ROUTES))
+@pytest.mark.parametrize("route", sorted(VIEWS.keys() - {"api/docs"} - P2P_ROUTES))
 def test_http_reference_has_example_for_every_method_of_each_route(route: str) -> None:
     url = re.compile(rf"localhost:300\d/{re.sub(r'<.+>', r'[^ ?]+', route)}(?=[?' ]|$)")
     shown = set()
@@ -165,9 +165,9 @@ def test_http_reference_has_example_for_every_method_of_each_route(route: str) -
     assert shown == {method for method in methods if hasattr(VIEWS[route], method.lower())}
 
 
-def test_deprecated_endpoints_table_lists_every_deprecated_route() -> None:
+def test_p2p_endpoints_table_lists_every_p2p_route() -> None:
     listed = re.findall(r"^\| `[A-Z]+ /(\S+)` \|", text_of(PAGE), re.MULTILINE)
-    assert {route.replace(":key", "<key>") for route in listed} == DEPRECATED_ROUTES
+    assert set(listed) == P2P_ROUTES
 
 
 def test_member_event_table_lists_every_member_event() -> None:

@@ -5,7 +5,7 @@ from django.utils.safestring import SafeString
 
 from gossip import services
 from gossip.utils.escaping import in_line
-from gossip.utils.http_errors import hint_for
+from gossip.utils.http_errors import HINTS
 from gossip.utils.markup import code_spans
 
 
@@ -21,7 +21,7 @@ def hint(error: Exception) -> SafeString:
             reason = "unanswered"
         case _:
             reason = getattr(error, "reason", "unavailable")
-    return code_spans(hint_for(reason, str(error)))
+    return code_spans(HINTS.get(reason, ""))
 
 
 def explain(error: Exception, prefix: str = "") -> SafeString:

@@ -7,16 +7,6 @@ module should build or parse that format.
 
 from collections.abc import Iterable
 from enum import StrEnum
-from typing import NamedTuple
-
-
-class Report(NamedTuple):
-    """One health problem of the core, as two reason strings."""
-
-    reason: str
-    """The string for the health check, whose details may be reworded in any release."""
-    for_readiness: str
-    """The string for `/readyz`. It is part of an HTTP `message`, so its wording must not change."""
 
 
 class Problem(StrEnum):
@@ -89,10 +79,6 @@ class Problem(StrEnum):
     def reason(self, detail: str = "") -> str:
         """Return the string that reports this problem, in the form `kind` or `kind: detail`."""
         return f"{self}: {detail}" if detail else self.value
-
-    def report(self, detail: str, *, for_readiness: str = "") -> Report:
-        """Return a report of this problem. Pass `for_readiness` if `/readyz` words it otherwise."""
-        return Report(self.reason(detail), self.reason(for_readiness or detail))
 
 
 def kind_of(reason: str) -> str:

@@ -199,13 +199,6 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     """Why this node's data may be incomplete, or None. See `Node.stale`."""
     reasons: tuple[str, ...]
     """The node's health problems. Each string starts with the value of a `Problem`."""
-    readiness_wording: dict[str, str] = {}
-    """Maps some of the `reasons` to the strings that `/readyz` returns for them."""
-
-    @property
-    def readiness_reasons(self) -> tuple[str, ...]:
-        """The `reasons` in the wording of `/readyz`, which is the same in every release."""
-        return tuple(self.readiness_wording.get(reason, reason) for reason in self.reasons)
 
     @property
     def problems(self) -> dict[str, str]:

@@ -136,7 +136,7 @@ class RemoteNode:
         if self.client.last(Worker.vitals).ready:
             return ()
         # The overview is fetched after the vitals, so the node may have become ready in between.
-        return self.client.last(Worker.overview).readiness_reasons or (Problem.STARTING.reason(),)
+        return self.client.last(Worker.overview).reasons or (Problem.STARTING.reason(),)
 
     # `NodeInterface`
 
@@ -333,9 +333,7 @@ class RemoteNode:
 
     async def overview(self) -> Overview:
         found = await self._latest(Worker.overview)
-        # Don't list a problem a second time in the wording of `/readyz`.
-        own = (reason for reason in self.reasons if reason not in found.readiness_reasons)
-        reasons = tuple(dict.fromkeys((*found.reasons, *own)))
+        reasons = tuple(dict.fromkeys((*found.reasons, *self.reasons)))
         # Callers use `me.last_seen` as the current time, so update it even if the overview is
         # cached.
         me = msgspec.structs.replace(found.me, last_seen=instant().wall)

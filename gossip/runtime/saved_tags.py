@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterator
 from gossip.core.errors import WriteRefused, WriteUnanswered
 from gossip.core.events import TagRequested
 from gossip.runtime.interfaces import Journal, TagTable
-from gossip.runtime.journal_errors import without_explanation
 from gossip.runtime.timers import instant
 
 
@@ -48,7 +47,7 @@ class SavedTags:
             self._apply(change)
         # Don't let a renewal wait for a failing database, which would delay the caller's next one.
         if (is_renewal or self._turn.locked()) and self._journal.error is not None:
-            raise WriteRefused("journal", without_explanation(self._journal.error))
+            raise WriteRefused("journal", self._journal.error)
         await self._turn.acquire()
         try:
             self._check(change)

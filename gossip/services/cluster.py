@@ -22,7 +22,6 @@ from gossip.runtime import registry
 from gossip.runtime.history import Record
 from gossip.runtime.instruments import Vitals
 from gossip.runtime.interfaces import NodeInterface
-from gossip.runtime.journal_errors import readiness_reason
 from gossip.runtime.problems import process_problems
 from gossip.services.dispatch import (
     ForgetRefused,
@@ -586,8 +585,7 @@ def ready() -> Readiness:
         return Readiness(ready=False, reasons=(Problem.STOPPING.reason(),))
     if found.interface.ready:
         return Readiness(ready=True)
-    reasons = tuple(map(readiness_reason, found.reasons))
-    return Readiness(ready=False, reasons=reasons or (Problem.STARTING.reason(),))
+    return Readiness(ready=False, reasons=found.reasons or (Problem.STARTING.reason(),))
 
 
 def stale_for() -> float:

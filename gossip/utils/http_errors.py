@@ -132,12 +132,6 @@ EFFECTS: Final[dict[str, Effect]] = {
 }
 """The usual effect of each reason. A view can report another one for a particular request."""
 
-_FULL_DISK_ERRORS: Final = ("database or disk is full", "No space left on device")
-"""How SQLite and PostgreSQL report a full disk."""
-_FULL_DISK_HINT: Final = (
-    "The disk that holds the node's database is full. Free some space on it, and then retry. You"
-    " don't need to restart the node."
-)
 _PARTIAL_HINT: Final = "Some or all of the request may have taken effect."
 
 _BY_STATUS: Final = {
@@ -153,13 +147,6 @@ _BY_STATUS: Final = {
     503: "unavailable",
 }
 """The reason of an error that doesn't give a more specific one."""
-
-
-def hint_for(reason: str, message: str) -> str:
-    """Return the default advice for an error, or "" for an unknown reason."""
-    if reason == "journal" and any(words in message for words in _FULL_DISK_ERRORS):
-        return _FULL_DISK_HINT
-    return HINTS.get(reason, "")
 
 
 def error_json(
@@ -184,7 +171,7 @@ def error_json(
         fields: Further fields of the body, such as `key`.
     """
     reason = reason or _BY_STATUS.get(status, "invalid" if status < 500 else "internal")
-    usual, hint = EFFECTS.get(reason, "unknown"), hint or hint_for(reason, message)
+    usual, hint = EFFECTS.get(reason, "unknown"), hint or HINTS.get(reason, "")
     if effect == "unknown" and usual != "unknown":
         # The usual advice for `applied` would be wrong here, because it says not to retry.
         hint = f"{_PARTIAL_HINT} {hint if usual == 'none' else HINTS['unavailable']}"

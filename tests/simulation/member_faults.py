@@ -133,8 +133,7 @@ class Trial:
         for host in self.cluster.up:
             node, config = host.node, host.config
             active = [each.record.node_id for each in node.members() if each.status == "active"]
-            # In this wording, the reasons identify members by the IDs that the judge looks for.
-            reasons = node.overview(host.clock()).readiness_reasons
+            reasons = node.overview(host.clock()).reasons
             reports.append(
                 MemberReport(host.name, config.node_id, config.gossip_endpoint, active, reasons)
             )

@@ -35,6 +35,7 @@ from typing import NamedTuple, Self
 
 from gossip.core.config import Config
 from gossip.core.effects import Notice, NoticeKind
+from gossip.core.wire.addresses import host_and_port
 from gossip.sim.history import ClientHistory, FaultKind, InjectedFault
 from gossip.sim.judge.agreement import detection_delay, repair_delay
 from gossip.sim.judge.checker_state import Finding
@@ -43,7 +44,7 @@ _ACTIVE = (NoticeKind.PEER_JOINED, NoticeKind.PEER_REFUTED)
 _SILENT = (NoticeKind.PEER_SUSPECTED, NoticeKind.PEER_REMOVED)
 _DOWN = (FaultKind.KILLED, FaultKind.STOPPED, FaultKind.STALLED)
 _DELAYS = (FaultKind.LOSS, FaultKind.STARVED)
-_WORD = re.compile(r"[^\s,()]*[^\s,():]")
+_WORD = re.compile(r"[^\s,()]*[^\s,():.]")
 
 
 class Deadlines(NamedTuple):
@@ -139,7 +140,11 @@ class MemberJudge:
         faults = [fault for each in self._all_faults().values() for fault in each]
         detection, isolation = self._deadlines.detection, self._deadlines.isolation
         calm = all(_end_of(fault) + self._deadlines.recovery <= at for fault in faults)
-        names = {name for each in reports for name in (each.node_id, each.url)}
+        names = {
+            name
+            for each in reports
+            for name in (each.node_id, each.url, host_and_port(each.url or ""))
+        }
         for report in reports:
             host, active = report.host, set(report.active)
             self._first("untold", at, host, active ^ self._told[host])

@@ -75,7 +75,8 @@ def test_member_lists_must_be_complete_30_seconds_after_last_fault(
 @pytest.mark.parametrize(
     ("reason", "found"),
     [
-        ("unreachable: ws://b:1/ws: members that others see", ["named"]),
+        ("unreachable: This node can't connect to ws://b:1/ws, although others can.", ["named"]),
+        ("legacy-state: New keys aren't sent to b:1. Delete large values.", ["named"]),
         ("lost: x since noon, b since noon", ["named"]),
         ("lost: bb since noon", []),
     ],

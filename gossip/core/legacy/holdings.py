@@ -20,7 +20,7 @@ from collections.abc import Iterator
 
 from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
-from gossip.core.health import Problem, Report
+from gossip.core.health import Problem
 from gossip.core.replica.state import StateMap, size_of
 
 _TOMBSTONE_ALLOWANCE = 0.25
@@ -155,16 +155,12 @@ class Holdings:
         self._masks.pop(key, None)
         self._count_tombstone(key, 0)
 
-    def reasons(self) -> Iterator[Report]:
+    def reasons(self) -> Iterator[str]:
         """Yield a health warning if our data is too large to send new keys to legacy peers."""
         peers = [link.peer for link in self._context.links.legacy()]
         if peers and self._too_large:
             names, limit = abbreviate(peers), self._context.config.legacy_state_bytes
-            yield Problem.LEGACY_STATE.report(
+            yield Problem.LEGACY_STATE.reason(
                 f"The data exceeds GOSSIP_LEGACY_MAX_STATE_BYTES ({limit:,} bytes), so new keys"
-                f" aren't sent to these legacy nodes: {names}. Delete large values.",
-                for_readiness=(
-                    f"{names}: no new keys go there, since the state takes more than"
-                    f" GOSSIP_LEGACY_MAX_STATE_BYTES ({limit})"
-                ),
+                f" aren't sent to these legacy nodes: {names}. Delete large values."
             )

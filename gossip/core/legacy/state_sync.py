@@ -27,7 +27,7 @@ from gossip.core.context import Context
 from gossip.core.effects import Fetch, NoticeKind
 from gossip.core.errors import EnvelopeFault, FrameFault
 from gossip.core.events import Fetched, LinkId
-from gossip.core.health import Problem, Report
+from gossip.core.health import Problem
 from gossip.core.legacy.bridges import Bridges
 from gossip.core.legacy.holdings import Holdings
 from gossip.core.legacy.names import UNNAMED, is_unnamed
@@ -452,7 +452,7 @@ class LegacyStates:
             if kept and ours.version > theirs.version:
                 self.push(ours, newest)
 
-    def reasons(self) -> Iterator[Report]:
+    def reasons(self) -> Iterator[str]:
         """Yield health warnings about syncing with legacy nodes.
 
         There is one warning if our data is too large to send them new keys, and one for each peer
@@ -461,9 +461,7 @@ class LegacyStates:
         yield from self.holdings.reasons()
         failed = ((node_id, peer.failure) for node_id, peer in self._peers.items() if peer.failure)
         for node_id, why in islice(failed, 3):
-            yield Problem.FETCH.report(
-                self._explain(node_id, why), for_readiness=f"{node_id}: {why}"
-            )
+            yield Problem.FETCH.reason(self._explain(node_id, why))
 
     def _explain(self, node_id: str, why: str) -> str:
         return (

@@ -47,7 +47,7 @@ from gossip.core.context import CloseCode, Context
 from gossip.core.effects import Notice, NoticeKind
 from gossip.core.errors import EntryFault
 from gossip.core.events import LinkId
-from gossip.core.health import Problem, Report
+from gossip.core.health import Problem
 from gossip.core.links import Link, PeerCredentials
 from gossip.core.members import rejections
 from gossip.core.members.admission_rules import (
@@ -513,7 +513,7 @@ class AdmissionControl:
             return False
         return self._common_key(link) not in (None, link.proven.cluster_key)
 
-    def reasons(self) -> Iterator[Report]:
+    def reasons(self) -> Iterator[str]:
         """Yield health warnings about unauthenticated peers and unencrypted connections.
 
         Unencrypted connections are reported only if some other connection is encrypted.
@@ -522,17 +522,15 @@ class AdmissionControl:
         if self._rules.mode is Admission.ACCEPT:
             names = sorted(link.peer or "" for link in links if link.proven is None)
             if names:
-                yield Problem.ADMISSION.report(
+                yield Problem.ADMISSION.reason(
                     f"{abbreviate(names, self._table.called)} joined without authenticating, which"
-                    " GOSSIP_ADMISSION=accept allows. Give every node the cluster key.",
-                    for_readiness=f"{len(names)} peers proved nothing: {', '.join(names[:3])}",
+                    " GOSSIP_ADMISSION=accept allows. Give every node the cluster key."
                 )
         clear = sorted(link.peer or "" for link in links if link.encryption == "none")
         if 0 < len(clear) < len(links):
-            yield Problem.UNENCRYPTED.report(
+            yield Problem.UNENCRYPTED.reason(
                 f"Traffic to and from {abbreviate(clear, self._table.called)} isn't encrypted."
-                " Upgrade gossipnode there, and set the cluster key.",
-                for_readiness=f"the links to {len(clear)} peers: {', '.join(clear[:3])}",
+                " Upgrade gossipnode there, and set the cluster key."
             )
 
 

@@ -21,7 +21,7 @@ from math import inf
 from gossip.core.context import Context
 from gossip.core.durations import describe_duration
 from gossip.core.effects import NoticeKind
-from gossip.core.health import Problem, Report
+from gossip.core.health import Problem
 from gossip.core.link_timing import ClockReading, LinkTiming
 from gossip.core.members.member import Member
 from gossip.core.members.member_list import MemberList
@@ -167,15 +167,10 @@ class Clocks:
             self._logged_at[severity] = now
             self._context.notice(NoticeKind.CLOCK_DIFFERS, self._config.node_id, detail)
 
-    def reasons(self) -> Iterator[Report]:
+    def reasons(self) -> Iterator[str]:
         """Yield a health warning if our clock differs from the peers' clocks."""
         if detail := self._explain():
-            skew = (self.peer_median() - self._context.now.wall) / 1000
-            if self.is_skewed():
-                brief = f"{-skew:+.1f} s off from most peers, local writes are refused"
-            else:
-                brief = f"peers are {skew:+.1f} s from ours in the median"
-            yield Problem.CLOCK.report(detail, for_readiness=brief)
+            yield Problem.CLOCK.reason(detail)
 
     def _explain(self) -> str:
         """Return the warning about our clock, or "" if it agrees with the peers' clocks."""

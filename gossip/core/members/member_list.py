@@ -13,7 +13,7 @@ from sortedcontainers import SortedList
 from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
 from gossip.core.effects import Notice, NoticeKind, StorePeer
-from gossip.core.health import Problem, Report
+from gossip.core.health import Problem
 from gossip.core.members.member import Member, Status, Verdict, verdict_of
 from gossip.core.members.record import MESH, PeerRecord
 from gossip.core.members.sizes import FEW_PEERS, OLDER_MESH_DEGREE, PACED_FROM, SPARSE_DEGREE
@@ -159,10 +159,10 @@ class MemberList:
         peers = (self._members.get(link.peer or "") for link in self._context.links.best())
         return sum(peer is not None and peer.responsive for peer in peers) < FEW_PEERS
 
-    def reasons(self) -> Iterator[Report]:
+    def reasons(self) -> Iterator[str]:
         """Yield a health warning that lists any lost members, most recent first."""
         if lost := self._lost_order:
-            yield Problem.LOST.report(
+            yield Problem.LOST.reason(
                 abbreviate(lost, lambda it: _describe_lost(self._members[it[1]]))
             )
 

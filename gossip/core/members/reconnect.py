@@ -11,7 +11,7 @@ from gossip.core.abbreviation import abbreviate
 from gossip.core.context import MAX_TIMEOUT_FACTOR, CloseCode, Context
 from gossip.core.effects import NoticeKind
 from gossip.core.events import DialFailed
-from gossip.core.health import Problem, Report
+from gossip.core.health import Problem
 from gossip.core.links import SETTLED_AGE, Link
 from gossip.core.members import dial_failures
 from gossip.core.members.dial_failures import CLOSE_REASONS, OURSELVES, UNPROVEN, explain_failure
@@ -290,24 +290,18 @@ class Reconnector:
 
     # Health
 
-    def reasons(self) -> Iterator[Report]:
+    def reasons(self) -> Iterator[str]:
         """Yield health warnings about bootstrap peers, unreachable members and duplicate IDs."""
         silent = self._dials.failing_bootstrap()
         urls = sorted({each.url for each in self._table.unreachable() if each.url})
         if silent and not self._links.best():
-            named = ", ".join(f"{url} ({target.cause})" for url, target in silent[:3])
-            yield Problem.BOOTSTRAP.report(
-                dial_failures.summarize([target.explanations[-1] for _, target in silent]),
-                for_readiness=f"nobody to join at {named}",
+            yield Problem.BOOTSTRAP.reason(
+                dial_failures.summarize([target.explanations[-1] for _, target in silent])
             )
         elif urls:
-            yield Problem.UNREACHABLE.report(
+            yield Problem.UNREACHABLE.reason(
                 f"This node can't connect to {abbreviate(urls, str)}, although other nodes can."
-                " Check that no firewall blocks the connection.",
-                for_readiness=f"{', '.join(urls[:3])}: members that others see",
+                " Check that no firewall blocks the connection."
             )
         if (address := self._table.own.conflicting_address) is not None:
-            yield Problem.IDENTITY.report(
-                self._table.own.explain_conflict(address),
-                for_readiness=f"another node uses this node's id, at {address}",
-            )
+            yield Problem.IDENTITY.reason(self._table.own.explain_conflict(address))

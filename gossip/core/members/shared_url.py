@@ -11,7 +11,7 @@ from gossip.core.abbreviation import abbreviate
 from gossip.core.bounded import BoundedDict
 from gossip.core.context import Context
 from gossip.core.effects import NoticeKind
-from gossip.core.health import Problem, Report
+from gossip.core.health import Problem
 from gossip.core.members.member import Member, Status
 from gossip.core.members.member_list import MemberList
 from gossip.core.wire import addresses
@@ -46,10 +46,10 @@ class SharedUrl:
                 detail = self._explain([member])
                 self._context.notice(NoticeKind.SHARED_URL, record.node_id, detail, record.called)
 
-    def reasons(self) -> Iterator[Report]:
+    def reasons(self) -> Iterator[str]:
         """Yield a health warning if any active member announces our URL."""
         if members := self._members():
-            yield Problem.SHARED_URL.report(self._explain(members))
+            yield Problem.SHARED_URL.reason(self._explain(members))
 
     def _members(self) -> list[Member]:
         if self._url is None:

@@ -50,7 +50,7 @@ from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
 from gossip.core.durations import describe_duration
 from gossip.core.effects import NoticeKind
-from gossip.core.health import Problem, Report
+from gossip.core.health import Problem
 from gossip.core.members.dial_failures import explain_failure, summarize
 from gossip.core.members.dial_scheduler import DialScheduler
 from gossip.core.members.member import Status
@@ -191,7 +191,7 @@ class Bootstrap:
         # include a member that we don't know.
         return self._reconnector.knows_members() and self._rows.pull_once_from_all()
 
-    def reasons(self) -> Iterator[Report]:
+    def reasons(self) -> Iterator[str]:
         """Yield a health warning that explains why this node is still looking for the data."""
         if self._context.phase is Phase.REFUSED:
             yield self._refusal()
@@ -205,56 +205,43 @@ class Bootstrap:
             yield self._waiting(
                 Problem.PROVISIONAL,
                 f"This node is new, and isn't ready until it reaches {awaited}.",
-                for_readiness=f"{silent or 'a node that a peer waits for'} may have the state",
             )
         elif self._met_cluster:
             yield self._waiting(
                 Problem.CATCHING_UP,
                 "No connected peer has the rest of the cluster's data. Start a node that has it.",
-                for_readiness="no peer has the rest of the state",
             )
         else:
-            yield Problem.CATCHING_UP.report(
-                "This node is looking for a peer that has the cluster's data.",
-                for_readiness="this node looks for a peer that has the state",
+            yield Problem.CATCHING_UP.reason(
+                "This node is looking for a peer that has the cluster's data."
             )
 
-    def _refusal(self) -> Report:
+    def _refusal(self) -> str:
         refusals = self._dials.refusals()
         if any(url in self._dials.refused for url, _ in refusals):
-            found, brief = "A cluster already exists", "a cluster is there"
+            found = "A cluster already exists"
         else:
             # A redirect shows only that a node is running. That node may be new, and waiting for
             # us.
             found = "Another node is running and may have data"
-            brief = "another node is running and may have data"
         unknown = "One of this node's peers can't join that node. Check the peers' health."
         why = summarize([explain_failure(url, cause) for url, cause in refusals] or [unknown])
-        failures = [f"{url} ({cause})" for url, cause in refusals]
-        where = abbreviate(failures, str) or "a peer's bootstrap peer"
-        return Problem.REFUSED.report(
-            f"{found}, so this node waits. {why}",
-            for_readiness=f"{brief}, but this node cannot join it: {where}",
-        )
+        return Problem.REFUSED.reason(f"{found}, so this node waits. {why}")
 
-    def _waiting(self, problem: Problem, detail: str, *, for_readiness: str) -> Report:
+    def _waiting(self, problem: Problem, detail: str) -> str:
         """Report a problem, followed by what this node will do if it finds no peer."""
         after = self._context.config.found_after
         if after == inf:
             plan = "This node keeps waiting, because GOSSIP_FOUND_AFTER is never."
-            brief = "this node waits, since GOSSIP_FOUND_AFTER is never"
         elif self._context.config.found_after_is_set:
             plan = (
                 f"After {describe_duration(after)} without a response (GOSSIP_FOUND_AFTER), this"
                 " node starts a new cluster."
             )
-            brief = f"this node founds a cluster after {after:g} s of silence"
         elif self._ambiguous_for:
             plan = f"If it finds none within {describe_duration(after)}, it starts a new cluster."
-            brief = f"this node founds a cluster after {after:g} s among new nodes"
         else:
             plan = (
                 "This node keeps waiting. To start a new cluster instead, set GOSSIP_FOUND_AFTER."
             )
-            brief = "this node waits"
-        return problem.report(f"{detail} {plan}", for_readiness=f"{for_readiness}; {brief}")
+        return problem.reason(f"{detail} {plan}")

@@ -31,7 +31,7 @@ import msgspec
 
 from gossip.core.context import Context
 from gossip.core.events import LinkId
-from gossip.core.health import Mark, Problem, Report
+from gossip.core.health import Mark, Problem
 from gossip.core.links import Link
 from gossip.core.members.dial_scheduler import DialScheduler
 from gossip.core.members.member_table import MemberTable
@@ -373,7 +373,7 @@ class CatchUp:
         """Whether any responsive peer is fully synced. Legacy peers count as fully synced."""
         return any(not link.native or _is_complete(link) for link in self._responsive_links())
 
-    def reasons(self) -> Iterator[Report]:
+    def reasons(self) -> Iterator[str]:
         """Yield a health warning if this node hasn't caught up yet."""
         if self._context.phase.searching:
             yield from self._bootstrap.reasons()
@@ -383,11 +383,11 @@ class CatchUp:
         held = len(self._state)
         has = f"{held} of {max(most, held)} entries" if most else f"{held} entries"
         if self._context.phase is Phase.STALLED:
-            yield Problem.BEHIND.report(
+            yield Problem.BEHIND.reason(
                 f"this node cannot finish catching up, and serves the {has} that it has"
             )
         else:
-            yield Problem.CATCHING_UP.report(f"this node has {has}")
+            yield Problem.CATCHING_UP.reason(f"this node has {has}")
 
 
 def _is_complete(link: Link) -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
 from gossip.core.durations import describe_duration
-from gossip.core.health import Problem, Report
+from gossip.core.health import Problem
 from gossip.core.links import SyncState
 from gossip.core.members.member import Member
 from gossip.core.members.member_list import MemberList
@@ -35,7 +35,7 @@ def same_data(context: Context, member: Member) -> bool | None:
     return False if _stuck_for(sync) >= _IN_FLIGHT else None
 
 
-def reasons(context: Context, table: MemberList) -> Iterator[Report]:
+def reasons(context: Context, table: MemberList) -> Iterator[str]:
     """Yield a health warning if syncing with a peer has been stuck for `WARN_AFTER` seconds."""
     members = filter(None, (table.get(link.peer or "") for link in context.links.native()))
     differing = [
@@ -45,11 +45,10 @@ def reasons(context: Context, table: MemberList) -> Iterator[Report]:
     ]
     if differing:
         names = abbreviate(differing, str)
-        yield Problem.DIFFERS.report(
+        yield Problem.DIFFERS.reason(
             f"This node's data has differed from the data of {names} for more than"
             f" {describe_duration(WARN_AFTER)}. Look for input_refused warnings in the nodes'"
-            " logs.",
-            for_readiness=f"{names}: other data than here for over {WARN_AFTER:.0f} s",
+            " logs."
         )
 
 

@@ -17,7 +17,7 @@ from math import inf
 from gossip.core.context import Context
 from gossip.core.effects import NoticeKind
 from gossip.core.errors import WriteRefused
-from gossip.core.health import Problem, Report
+from gossip.core.health import Problem
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
 
@@ -194,26 +194,21 @@ class Quota:
         if not (offered and refused and refused.supersedes(self._state.get(refused.key))):
             self._refused, self._refused_at = None, -inf
 
-    def reasons(self) -> Iterator[Report]:
+    def reasons(self) -> Iterator[str]:
         """Yield a health warning if the quota is nearly full, or has rejected entries from
         peers.
         """
-        used = f"the state takes {self.used:.0%} of GOSSIP_MAX_STATE_BYTES ({self.limit})"
         usage = f"The data uses {self.used:.0%} of GOSSIP_MAX_STATE_BYTES ({self.limit:,} bytes)"
         remedy = "Delete keys that you no longer need, or raise that setting on all nodes."
         if self.has_shortfall:
             if self.used < 1:
                 remedy = "There is room now, so check that the node is connected to a peer."
-            yield Problem.QUOTA.report(
-                f"{usage}, and this node is missing updates from peers that didn't fit. {remedy}",
-                for_readiness=f"{used}; this node lacks entries of peers that did not fit",
+            yield Problem.QUOTA.reason(
+                f"{usage}, and this node is missing updates from peers that didn't fit. {remedy}"
             )
         elif self.used >= _WARNING_FRACTION:
             deletes = len(self._state) - self._state.live
-            yield Problem.QUOTA.report(
+            yield Problem.QUOTA.reason(
                 f"{usage}, for {self._state.live:,} keys and {deletes:,} remembered deletes."
-                f" At 100%, writes that add data fail. {remedy}",
-                for_readiness=(
-                    f"{used}: {self._usage_text()}; at 100% writes that grow it are refused"
-                ),
+                f" At 100%, writes that add data fail. {remedy}"
             )

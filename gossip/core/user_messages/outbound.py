@@ -24,7 +24,6 @@ from msgspec.structs import replace
 from gossip.core.bounded import BoundedDict
 from gossip.core.context import CloseCode, Context
 from gossip.core.errors import EntryFault, FrameFault
-from gossip.core.health import Report
 from gossip.core.links import Link
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.member import Member, Status
@@ -222,7 +221,7 @@ class UserMessages:
         """Whether a message to this member (or to all, if `to` is empty) should be delayed."""
         return to != self._me and self._router.must_wait(to)
 
-    def reasons(self) -> Iterator[Report]:
+    def reasons(self) -> Iterator[str]:
         """Yield a health warning if some peers receive messages too slowly."""
         return self._router.reasons()
 

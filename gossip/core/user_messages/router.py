@@ -31,7 +31,7 @@ from gossip.core.abbreviation import abbreviate
 from gossip.core.bounded import BoundedDict
 from gossip.core.context import Context
 from gossip.core.events import LinkId
-from gossip.core.health import Problem, Report
+from gossip.core.health import Problem
 from gossip.core.links import Link
 from gossip.core.members.member_list import MemberList
 from gossip.core.members.slow_links import send_announced
@@ -201,12 +201,11 @@ class MessageRouter:
     def _is_slow(self, link: Link) -> bool:
         return self._context.now.monotonic < link.slow_until
 
-    def reasons(self) -> Iterator[Report]:
+    def reasons(self) -> Iterator[str]:
         """Yield a health warning that lists the peers whose links are slow, if there are any."""
         links = filter(self._is_slow, self._context.links.best())
         if peers := sorted(link.peer or "" for link in links):
-            yield Problem.SLOW.report(
+            yield Problem.SLOW.reason(
                 f"This node sends messages faster than {abbreviate(peers, self._table.called)} can"
-                " receive them. Check the network and the load there, or send fewer messages.",
-                for_readiness=f"messages pile up for {abbreviate(peers)}",
+                " receive them. Check the network and the load there, or send fewer messages."
             )

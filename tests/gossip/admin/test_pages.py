@@ -15,7 +15,7 @@ from django.utils.html import strip_tags
 from gossip.conf.loading import load
 from gossip.core.errors import Unavailable, WriteRefused, WriteUnconfirmed
 from gossip.stores.rows import upsert_peers
-from gossip.utils.http_errors import HINTS, hint_for
+from gossip.utils.http_errors import HINTS
 from tests.support.clients.forms import link, messages, open_form, read_form
 from tests.support.fakes.fake_node import ME, NOW, FakeNode
 
@@ -127,14 +127,12 @@ def test_entry_form_shows_write_rejection_and_keeps_input(
     assert HINTS[reason] in unescape(page)
 
 
-def test_rejected_write_shows_message_as_text_and_hint_for_full_disk(
-    client: Client, fake: FakeNode
-) -> None:
+def test_rejected_write_shows_message_as_text_with_hint(client: Client, fake: FakeNode) -> None:
     fake.refusal = WriteRefused("journal", "<b>`x`</b>: database or disk is full")
     form = {"key": "k", "value": "1", "seen": "0"}
     page = client.post("/admin/gossip/entryrow/add/", form).content.decode()
     assert "&lt;b&gt;<code>x</code>&lt;/b&gt;: database or disk is full. " in page
-    assert hint_for("journal", "database or disk is full") in unescape(page)
+    assert HINTS["journal"] in unescape(page)
 
 
 def test_all_dead_members_can_be_removed_with_one_form(client: Client, fake: FakeNode) -> None:

@@ -72,26 +72,6 @@ def test_openapi_document_lists_every_reason_and_effect() -> None:
 
 
 @pytest.mark.parametrize(
-    ("detail", "is_full"),
-    [
-        ("database or disk is full", True),
-        ('could not extend file "base/5/16401": No space left on device', True),
-        ("database is locked", False),
-    ],
-)
-async def test_hint_says_when_disk_is_full(
-    client: httpx.AsyncClient, fake: FakeNode, detail: str, is_full: bool
-) -> None:
-    fake.refusal = WriteRefused("journal", detail)
-    body = (await client.put("/gossip/data/k", json=1)).json()
-    assert (body["reason"], body["message"]) == (
-        "journal",
-        f"The write was refused (journal): {detail}",
-    )
-    assert ("database is full" in body["hint"]) == is_full
-
-
-@pytest.mark.parametrize(
     ("request_line", "options", "advice"),
     [
         ("DELETE /gossip/data", {}, "DELETE /gossip/data/KEY"),

@@ -308,7 +308,7 @@ def held_up(subject: Subject) -> list[str]:
 
 
 def slow_reasons(subject: Subject) -> list[str]:
-    return [reason for reason in subject.readiness_reasons() if reason.startswith("slow")]
+    return [reason for reason in subject.reasons() if reason.startswith("slow")]
 
 
 def congest(subject: Subject, link: int, peer: str) -> None:
@@ -330,7 +330,9 @@ def test_slow_peer_delays_only_direct_messages_and_is_reported_by_health_check()
     pass_time(subject, 1)
     assert (held_up(subject), slow_reasons(subject)) == (["", "a"], [])
     pass_time(subject, 2)
-    assert (held_up(subject), slow_reasons(subject)) == (["a"], ["slow: messages pile up for 'a'"])
+    assert held_up(subject) == ["a"]
+    [reason] = slow_reasons(subject)
+    assert "faster than a.example:3001 can receive them" in reason
     subject.handle(LinkWritable(LinkId(1)))
     assert held_up(subject) == []
     congest(subject, 1, "a")

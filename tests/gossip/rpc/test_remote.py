@@ -117,12 +117,12 @@ async def test_listing_continues_from_database_if_worker_is_lost_midway(
     assert [each.key async for step in listing for each in step] == ["k0500", "k0501", "x"]
 
 
-async def test_readiness_keeps_its_wording_while_health_lists_problem_once(world: World) -> None:
-    explained, brief = "clock: This node's clock is wrong.", "clock: peers are +2.0 s from ours"
-    world.node.set_overview(reasons=(explained,), readiness_wording={explained: brief})
+async def test_health_of_unready_worker_lists_problem_once(world: World) -> None:
+    reasons = ("clock: This node's clock is wrong.",)
+    world.node.set_overview(reasons=reasons)
     world.node.set_vitals(ready=False)
-    await until(lambda: world.remote.reasons == (brief,))
-    assert (await world.remote.overview()).reasons == (explained,)
+    await until(lambda: world.remote.reasons == reasons)
+    assert (await world.remote.overview()).reasons == reasons
 
 
 @pytest.mark.slow

@@ -103,7 +103,8 @@ def test_full_disk_is_reported_until_space_is_freed(
         node.client.set("small", 0)
         filler = fill(disk)
         error = write_until_refused(node).removeprefix(REFUSED)
-        assert error.startswith(errors)
+        assert error.startswith("The disk is full. ")
+        assert error.partition(" The database reported: ")[2].startswith(errors)
         assert node.client.get("/readyz").status == 503
         assert node.client.get("/readyz").json["reasons"] == [f"journal: {error}"]
 

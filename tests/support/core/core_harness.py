@@ -246,10 +246,6 @@ class Subject:
         """The reasons that the node gives for its health status."""
         return self.node.overview(self.now).reasons
 
-    def readiness_reasons(self) -> tuple[str, ...]:
-        """The same reasons in the wording of `/readyz`, which must not change."""
-        return self.node.overview(self.now).readiness_reasons
-
     def statuses(self) -> dict[str, str]:
         """The status of each member, by node id."""
         return {view.record.node_id: view.status for view in self.node.members()}

@@ -72,7 +72,7 @@ def _notice_count(effects: list[Effect]) -> int:
 
 def _reasons(subject: Subject) -> list[str]:
     """The health reasons about fetches."""
-    return [reason for reason in subject.readiness_reasons() if reason.startswith("fetch")]
+    return [reason for reason in subject.reasons() if reason.startswith("fetch")]
 
 
 def test_failed_fetch_is_logged_once_per_cause_and_reported_by_health_check() -> None:
@@ -81,8 +81,7 @@ def test_failed_fetch_is_logged_once_per_cause_and_reported_by_health_check() ->
     subject.wait(2.0)
     assert _notice_count(subject.handle(NOT_FOUND)) == 1
     [reason] = _reasons(subject)
-    assert reason == f"fetch: p: {STATE}: status 404"
-    assert f"legacy node p.example:3001 ({STATE}: status 404). Check" in subject.reasons()[0]
+    assert f"legacy node p.example:3001 ({STATE}: status 404). Check" in reason
 
     def again(event: Fetched) -> list[Effect]:
         while STATE not in fetches(subject.wait(5.0)):
@@ -92,7 +91,7 @@ def test_failed_fetch_is_logged_once_per_cause_and_reported_by_health_check() ->
     assert _notice_count(again(NOT_FOUND)) == 0
     assert _notice_count(again(Fetched(STATE, state(node_id="q")))) == 1
     [reason] = _reasons(subject)
-    assert reason == f"fetch: p: {STATE}: q answers there"
+    assert f"({STATE}: q answers there)" in reason
     again(Fetched(STATE, state(count=1)))
     assert _reasons(subject) == []
 
@@ -185,9 +184,8 @@ def test_remote_legacy_node_announcing_localhost_is_reported_in_health_and_log()
     assert (NoticeKind.FETCH_FAILED, "p") in notices(
         subject.legacy(1, "p", gossipEndpoint=LOCALHOST)
     )
-    assert _reasons(subject) == [
-        f"fetch: p: it announces {LOCALHOST} from another machine; set its GOSSIP_PUBLIC_URL"
-    ]
+    [reason] = _reasons(subject)
+    assert f"it announces {LOCALHOST} from another machine; set its GOSSIP_PUBLIC_URL" in reason
     assert notices(subject.legacy(2, "p", gossipEndpoint=LOCALHOST)) == []
 
 

@@ -52,8 +52,8 @@ def test_nodes_without_keys_join_if_authentication_is_optional(
 
 def test_health_reports_unauthenticated_peers() -> None:
     meeting = Meeting(NOBODY, rules(ACCEPT))
-    [reason] = meeting.acceptor.readiness_reasons()
-    assert reason == "admission: 1 peers proved nothing: dialer"
+    [reason] = meeting.acceptor.reasons()
+    assert reason.startswith("admission: dialer.example:3001 joined without authenticating")
 
 
 def test_any_shared_cluster_key_allows_join() -> None:
@@ -442,8 +442,8 @@ def test_health_reports_peers_not_in_members_file_if_authentication_is_optional(
     wanted = Rules(mode=ACCEPT, members=listed)
     meeting = Meeting(wanted, Rules(mode=ACCEPT, members=frozenset()))
     assert meeting.together
-    [reason] = meeting.acceptor.readiness_reasons()
-    assert reason == "admission: 1 peers proved nothing: dialer"
+    [reason] = meeting.acceptor.reasons()
+    assert reason.startswith("admission: dialer.example:3001 joined without authenticating")
     assert Meeting(wanted, wanted).acceptor.node.overview(meeting.acceptor.now).reasons == ()
 
 

@@ -245,7 +245,7 @@ def test_peer_with_valid_proof_joins_as_authenticated(direction, mode, proof, ke
     assert_has_access(peer)
     assert [view.proof for view in peer.subject.node.members()] == [key_name]
     assert [view.encryption for view in peer.subject.node.members()] == ["keys"]
-    assert peer.subject.readiness_reasons() == ()
+    assert peer.subject.reasons() == ()
 
 
 @both_directions
@@ -263,7 +263,8 @@ def test_accept_mode_admits_peer_without_credentials_as_unauthenticated(directio
     peer.prove(proof)
     assert_has_access(peer)
     assert [view.proof for view in peer.subject.node.members()] == [None]
-    assert peer.subject.readiness_reasons() == ("admission: 1 peers proved nothing: peer",)
+    [reason] = peer.subject.reasons()
+    assert reason.startswith("admission: peer.example:3001 joined without authenticating")
 
 
 @both_directions

@@ -1,5 +1,7 @@
 """Comparing the clock of a node with those of its peers."""
 
+import re
+
 import pytest
 
 from gossip.core.effects import Notice, NoticeKind
@@ -31,8 +33,13 @@ def with_skews(*skews: int | None) -> Subject:
 
 
 def reasons(subject: Subject) -> list[str]:
-    """The health reasons about the clock, in the wording of `/readyz`."""
-    return [reason for reason in subject.readiness_reasons() if reason.startswith("clock")]
+    """The health reasons about the clock."""
+    return [reason for reason in subject.reasons() if reason.startswith("clock")]
+
+
+def differences(subject: Subject) -> list[str]:
+    """The differences that the health check reports, such as "2 seconds behind"."""
+    return re.findall(r"clock is (.+? (?:ahead|behind))", " ".join(reasons(subject)))
 
 
 def refused(subject: Subject) -> bool:
@@ -47,16 +54,15 @@ def refused(subject: Subject) -> bool:
         ((), None),
         ((None,), None),
         ((900,), None),
-        ((2_000,), "+2.0"),
-        ((-9_000, 1_000, 2_000, None), "+1.0"),
-        ((-9_000, -5_000, 2_000), "-5.0"),
+        ((2_000,), "2 seconds behind"),
+        ((-9_000, 1_000, 2_000, None), "1 second behind"),
+        ((-9_000, -5_000, 2_000), "5 seconds ahead"),
     ],
 )
 def test_health_reports_median_clock_skew_of_peers(
     skews: tuple[int | None, ...], median: str | None
 ) -> None:
-    expected = [] if median is None else [f"clock: peers are {median} s from ours in the median"]
-    assert reasons(with_skews(*skews)) == expected
+    assert differences(with_skews(*skews)) == ([] if median is None else [median])
 
 
 @pytest.mark.parametrize(
@@ -77,7 +83,7 @@ def test_writes_are_refused_if_most_peers_disagree_with_local_clock(
 ) -> None:
     subject = with_skews(*skews)
     assert refused(subject) == off
-    assert any("local writes are refused" in reason for reason in reasons(subject)) == off
+    assert any("rejects writes" in reason for reason in reasons(subject)) == off
 
 
 def test_writes_are_accepted_again_once_clock_is_corrected() -> None:
@@ -129,14 +135,16 @@ def test_peer_clock_jump_is_reported_immediately_unless_it_resembles_network_del
     for _ in range(rounds):
         waited(subject, 5)
         subject.receive(1, exchange("", "round", timestamp=subject.wall + step))
-    assert reasons(subject) == [f"clock: peers are {step / 1000:+.1f} s from ours in the median"]
+    assert differences(subject) == [
+        f"{abs(step) // 1000} seconds {'behind' if step > 0 else 'ahead'}"
+    ]
 
 
 def test_peer_clock_skew_is_detected_from_join_timestamp() -> None:
     subject = quiet()
     subject.accept(1)
     subject.receive(1, join("a") | {"timestamp": subject.wall + 2_000})
-    assert reasons(subject) == ["clock: peers are +2.0 s from ours in the median"]
+    assert differences(subject) == ["2 seconds behind"]
 
 
 def test_local_clock_jump_is_detected_without_new_peer_timestamps() -> None:
@@ -165,8 +173,7 @@ def test_node_with_fast_clock_uses_peer_clocks_to_check_expiry_in_conditional_wr
 
 
 def test_health_reports_size_of_local_clock_error() -> None:
-    [reason] = reasons(with_skews(-400_000, -400_000))
-    assert reason.startswith("clock: +400.0 s off")
+    assert differences(with_skews(-400_000, -400_000)) == ["6.7 minutes ahead"]
 
 
 @pytest.mark.parametrize(

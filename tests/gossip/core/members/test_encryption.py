@@ -251,7 +251,8 @@ def test_health_reports_unencrypted_connection_if_others_are_encrypted() -> None
     subject = Meeting(rules(), rules()).acceptor
     old_dialer(subject, 2, "old")
     assert [view.encryption for view in subject.node.members()] == ["keys", "none"]
-    assert subject.readiness_reasons() == ("unencrypted: the links to 1 peers: old",)
+    [reason] = subject.reasons()
+    assert reason.startswith("unencrypted: Traffic to and from old.example:3001 isn't encrypted.")
     assert "old.example:3001 isn't encrypted" in subject.reasons()[0]
     subject.lose(2)
     assert [view.encryption for view in subject.node.members()] == ["keys", None]
@@ -264,4 +265,5 @@ def test_tls_counts_as_encryption() -> None:
     subject.receive(1, join("a"))
     subject.joined(2, "b")
     assert [view.encryption for view in subject.node.members()] == ["tls", "none"]
-    assert subject.readiness_reasons() == ("unencrypted: the links to 1 peers: b",)
+    [reason] = subject.reasons()
+    assert reason.startswith("unencrypted: Traffic to and from b.example:3001 isn't encrypted.")

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from gossip.core.context import CloseCode
 from gossip.core.effects import Effect, NoticeKind
 from gossip.core.events import DialFailed
+from gossip.core.health import by_kind
 from gossip.core.replica.entries import Entry
 from tests.support.core.core_harness import Subject, dials, kinds, notices, sent
 from tests.support.core.failure_detection import OTHERS, helped, helpers, idle, probing, spoken
@@ -158,7 +159,7 @@ def test_unreachable_member_is_redialed_even_if_it_closed_last_connection_as_unn
     subject.handle(DialFailed(endpoint("a"), refused=False))
     subject.lose(1, CloseCode.ENOUGH)
     deliver_rows(subject, row(later("a")), link=OTHERS["b"])
-    assert f"unreachable: {endpoint('a')}: members that others see" in subject.readiness_reasons()
+    assert f"can't connect to {endpoint('a')}," in by_kind(subject.reasons())["unreachable"]
     assert endpoint("a") in dials(spoken(subject, 11, **peers))
 
 

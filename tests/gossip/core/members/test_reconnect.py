@@ -217,9 +217,8 @@ def test_health_reports_address_of_active_but_unreachable_member() -> None:
     assert subject.reasons() == ()
     # The member refutes the suspicion, which shows that other nodes can reach it.
     deliver_rows(subject, row(later("x")))
-    assert subject.readiness_reasons() == (
-        f"unreachable: {endpoint('x')}: members that others see",
-    )
+    [reason] = subject.reasons()
+    assert reason.startswith(f"unreachable: This node can't connect to {endpoint('x')},")
 
 
 # Random dials
@@ -301,9 +300,6 @@ def test_health_and_log_report_why_bootstrap_peer_failed() -> None:
     assert notices(subject.handle(failure)) == [(NoticeKind.BOOTSTRAP_SILENT, BOOTSTRAP)]
     [reason] = subject.node.overview(subject.now).reasons
     assert reason.startswith(f"bootstrap: Can't join {BOOTSTRAP} (connection refused). Start")
-    assert subject.readiness_reasons() == (
-        f"bootstrap: nobody to join at {BOOTSTRAP} (connection refused)",
-    )
     subject.wait(5.0)
     # Each distinct cause is logged only once.
     assert notices(subject.handle(failure)) == []

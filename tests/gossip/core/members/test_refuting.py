@@ -159,7 +159,7 @@ def test_health_and_log_report_duplicate_node_id() -> None:
     assert notices(effects) == [(NoticeKind.ID_TAKEN, MOVED)]
     [reason] = reasons(subject)
     assert reason.startswith(f"identity: Another node, at {MOVED}, has the same ID as this node")
-    assert f"identity: another node uses this node's id, at {MOVED}" in subject.readiness_reasons()
+    assert f"identity: Another node, at {MOVED}, has the same ID" in " ".join(subject.reasons())
 
 
 def test_nodes_with_duplicate_id_refute_each_other_with_backoff() -> None:

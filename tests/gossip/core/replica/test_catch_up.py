@@ -115,4 +115,4 @@ def test_new_node_catches_up_although_one_legacy_node_stays_unreadable() -> None
         effects = answer(subject, None, url=STATE.replace("//p.", "//q.")) + alive(subject, 5, 3)
         store(subject, effects)
     assert subject.node.stale is None
-    assert subject.readiness_reasons()[0].startswith("fetch: q: ")
+    assert subject.reasons()[0].startswith("fetch: Can't download the data of the legacy node q.")

@@ -336,17 +336,16 @@ def test_recently_joined_node_stays_unready_if_peer_with_more_data_disconnects()
 
 
 @pytest.mark.parametrize(
-    ("settings", "brief", "plan"),
+    ("settings", "plan"),
     [
-        ({}, "this node waits", "keeps waiting. To start a new cluster instead, set GOSSIP_FOUND"),
-        ({"found_after_is_set": True}, "after 60 s of silence", "After 60 seconds without a"),
-        ({"found_after": inf}, "GOSSIP_FOUND_AFTER is never", "GOSSIP_FOUND_AFTER is never"),
+        ({}, "keeps waiting. To start a new cluster instead, set GOSSIP_FOUND"),
+        ({"found_after_is_set": True}, "After 60 seconds without a"),
+        ({"found_after": inf}, "GOSSIP_FOUND_AFTER is never"),
     ],
 )
-def test_health_of_node_that_found_no_cluster_shows_bootstrap_timeout(settings, brief, plan):
+def test_health_of_node_that_found_no_cluster_shows_bootstrap_timeout(settings, plan):
     subject = started(**settings)
     subject.wait(5.0)
-    assert subject.readiness_reasons()[0].endswith(brief)
     assert plan in subject.reasons()[0]
 
 

@@ -116,7 +116,8 @@ def test_damaged_key_is_reported_as_damaged_while_other_keys_are_served() -> Non
     assert [reply.refused for reply in replies(subject.begin("k", b"2", Absent())[1])] == [
         "damaged"
     ]
-    assert subject.readiness_reasons() == ("damaged: 'k': the stored rows failed their check",)
+    [reason] = subject.reasons()
+    assert reason.startswith("damaged: The stored data of 'k' is corrupt.")
     assert subject.reasons()[0].startswith("damaged: The stored data of 'k' is corrupt. ")
 
 

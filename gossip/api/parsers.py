@@ -26,7 +26,6 @@ from gossip.core.replica.canonical_json import depth_exceeds, refuse_repeated_na
 from gossip.core.replica.entries import MAX_VERSION
 from gossip.core.spelling import suggestion
 from gossip.services import LIMITS, Absent, All, AtVersion, OneOf, Present, Simple
-from gossip.utils.charsets import Undecodable, utf8
 
 ENVELOPE_BYTES = 4_096
 """How many bytes the body of a single write may have beyond the maximum size of a value.
@@ -100,6 +99,11 @@ class _InvalidWrite(ParseError):
         'Send a JSON object such as {"key": "banner", "value": "Hello"}.'
         " Open /api/docs on the node to see the optional fields."
     )
+
+
+class _WrongEncoding(ParseError):
+    default_detail = "The body's encoding isn't UTF-8"
+    hint = "Encode the body as UTF-8, and send it with Content-Type: application/json."
 
 
 class _AlteredPath(ParseError):
@@ -229,15 +233,26 @@ def body(request: HttpRequest, max_bytes: int = MAX_BODY) -> bytes:
     text = raw_body(request, max_bytes)
     if media_type(request) != "application/json":
         raise UnsupportedMediaType(media_type(request), NOT_JSON)
-    try:
-        text = utf8(text, (request.content_params or {}).get("charset", ""))
-    except Undecodable as error:
-        raise ParseError(f"The body cannot be read: {error}") from None
+    text = _utf8(text, (request.content_params or {}).get("charset", "utf-8"))
     if found := _half_pair(text):
         # Report the unpaired surrogate here. The JSON parser would misreport it as truncated input.
         half = found[1].decode("latin-1")
         raise ParseError(f"{half} is half of a surrogate pair, which UTF-8 cannot carry")
     return text
+
+
+def _utf8(sent: bytes, charset: str) -> bytes:
+    """Remove any byte-order mark from a body. Raise `ParseError` if the body isn't UTF-8."""
+    # Text in another encoding can also be valid UTF-8, in which it means something else.
+    if charset.lower() not in {"utf-8", "utf8"} and not sent.isascii():
+        raise _WrongEncoding(f"The body's encoding must be UTF-8, but Content-Type says {charset}")
+    # JSON never contains a NUL byte, but ASCII characters in UTF-16 and UTF-32 do.
+    if b"\0" in sent:
+        raise _WrongEncoding
+    try:
+        return sent.decode("utf-8-sig").encode()
+    except UnicodeDecodeError:
+        raise _WrongEncoding from None
 
 
 async def write(request: HttpRequest) -> WriteBody:

@@ -17,19 +17,11 @@ VALUE = '"é€\\u0000"'.encode()
         ("utf-8", ""),
         ("utf-8", "; charset=UTF-8"),
         ("utf-8", '; charset="utf8"'),
-        # A body that is valid UTF-8 is read as UTF-8, even if the header declares another charset.
-        ("utf-8", "; charset=iso-8859-1"),
-        ("utf-8", "; charset=nonsense"),
         ("utf-8-sig", ""),
-        ("utf-16", ""),
-        ("utf-32", ""),
-        ("utf-16-le", "; charset=utf-16"),
-        ("utf-16-be", "; charset=UTF-16BE"),
-        ("cp1252", "; charset=windows-1252"),
     ],
 )
 @pytest.mark.parametrize("method", ["POST", "PUT"])
-async def test_a_body_is_decoded_by_its_byte_order_mark_or_its_charset(
+async def test_utf8_body_is_stored_without_byte_order_mark(
     client: httpx.AsyncClient, fake: FakeNode, encoding: str, declared: str, method: str
 ) -> None:
     path, text = ("/gossip/data", TEXT) if method == "POST" else ("/gossip/data/k", VALUE.decode())
@@ -41,19 +33,34 @@ async def test_a_body_is_decoded_by_its_byte_order_mark_or_its_charset(
     assert stored.raw == VALUE
 
 
+async def test_ascii_body_may_declare_another_charset(client: httpx.AsyncClient) -> None:
+    headers = {"Content-Type": "application/json; charset=iso-8859-1"}
+    answer = await client.put("/gossip/data/k", content=b'"plain"', headers=headers)
+    assert answer.status_code == 201
+
+
 @pytest.mark.parametrize(
-    ("encoding", "problem"),
-    [("cp1252", "line 2 is not UTF-8"), ("utf-16-le", "NUL"), ("utf-16-be", "NUL")],
+    ("value", "encoding", "declared"),
+    [
+        ("é", "cp1252", ""),
+        ("é", "cp1252", "; charset=windows-1252"),
+        ("é", "utf-16", ""),
+        ("é", "utf-32", ""),
+        # These bodies are also valid UTF-8.
+        ("e", "utf-16-le", ""),
+        ("e", "utf-16-be", "; charset=UTF-16BE"),
+        ("Ã©", "latin-1", "; charset=iso-8859-1"),
+    ],
 )
-async def test_a_body_in_an_unknown_encoding_is_refused(
-    client: httpx.AsyncClient, fake: FakeNode, encoding: str, problem: str
+async def test_body_in_another_encoding_is_refused(
+    client: httpx.AsyncClient, fake: FakeNode, value: str, encoding: str, declared: str
 ) -> None:
-    text = '{"key": "k",\n"value": "é"}' if encoding == "cp1252" else '{"key": "k", "value": 1}'
-    headers = {"Content-Type": "application/json"}
-    answer = await client.post("/gossip/data", content=text.encode(encoding), headers=headers)
+    content = f'{{"key": "k", "value": "{value}"}}'.encode(encoding)
+    headers = {"Content-Type": f"application/json{declared}"}
+    answer = await client.post("/gossip/data", content=content, headers=headers)
     assert answer.status_code == 400
-    assert problem in answer.json()["message"]
-    assert "write it in UTF-8" in answer.json()["message"]
+    assert "encoding" in answer.json()["message"]
+    assert "UTF-8" in answer.json()["hint"]
     assert await fake.held() == []
 
 

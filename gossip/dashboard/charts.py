@@ -8,7 +8,6 @@ import msgspec
 
 from gossip.core.members.overlay import TOPOLOGY_MAX_LINKS
 from gossip.core.members.record import PeerRecord
-from gossip.core.members.sizes import OLDER_MESH_DEGREE
 from gossip.core.stats import MemberView
 from gossip.dashboard.rows import display_name
 from gossip.services import Record, Sample
@@ -116,10 +115,9 @@ def picture(me: PeerRecord, all_members: list[MemberView]) -> Picture | None:
     lines, gaps = list[TopologyEdge](), list[str]()
     for one, other in combinations((each for each in dots if each in responsive), 2):
         linked = other in links.get(one, ()) or one in links.get(other, ())
-        # Show a connection as missing only if both nodes have reported their connections, and the
-        # cluster is small enough that every pair of nodes should be connected.
-        known = one in links and other in links
-        missing = known and not linked and len(others) <= OLDER_MESH_DEGREE
+        # Show a connection as missing only if both nodes have reported their connections. Any
+        # cluster that is small enough to draw is a full mesh, so every pair should be connected.
+        missing = one in links and other in links and not linked
         if linked or missing:
             lines.append(TopologyEdge(*dots[one][2:4], *dots[other][2:4], missing))
         if missing:

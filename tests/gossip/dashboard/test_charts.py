@@ -1,5 +1,9 @@
+from math import comb
+
 import msgspec
 
+from gossip.core.limits import Limits
+from gossip.core.members.overlay import TOPOLOGY_MAX_LINKS
 from gossip.core.members.record import PeerRecord
 from gossip.core.stats import MemberView
 from gossip.dashboard.charts import picture
@@ -39,10 +43,12 @@ def test_diagram_shows_suspected_member_as_dot_and_omits_lines_to_that_member() 
     assert (len(drawn.dots), len(drawn.lines), drawn.gaps) == (4, 3, [])
 
 
-def test_diagram_of_large_cluster_marks_no_connection_as_missing() -> None:
-    drawn = picture(ME, [member(f"{number}", "me") for number in range(40)])
+def test_largest_diagram_is_of_full_mesh_and_marks_missing_connections() -> None:
+    others = TOPOLOGY_MAX_LINKS - 1
+    assert others <= Limits().full_mesh
+    drawn = picture(ME, [member(f"{number}", "me") for number in range(others)])
     assert drawn is not None
-    assert (len(drawn.lines), drawn.gaps, drawn.labelled) == (40, [], False)
+    assert (len(drawn.gaps), drawn.labelled) == (comb(others, 2), False)
 
 
 def test_diagram_is_omitted_for_single_node_and_very_large_cluster() -> None:

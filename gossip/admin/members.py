@@ -87,15 +87,9 @@ class MemberAdmin(MemoryListAdmin):
     }
 
     def own_urls(self) -> list[URLPattern]:
-        """Return the URL patterns of the Forget page and of a redirect from the old list URL.
-
-        Release 0.8 had the member list at `now/members/`.
-        """
+        """Return the URL pattern of the Forget page."""
         forget = self.admin_site.admin_view(self.forget_view)
-        return [
-            path("now/members/forget/", forget, name="gossip_forget"),
-            self.redirect_from("members", "peerrow"),
-        ]
+        return [path("forget/", forget, name="gossip_forget")]
 
     # The list of members
 

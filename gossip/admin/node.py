@@ -8,7 +8,7 @@ from typing import Any
 from django.conf import settings
 from django.db.models import Model
 from django.http import HttpRequest, HttpResponse
-from django.urls import NoReverseMatch, URLPattern
+from django.urls import NoReverseMatch
 from django.utils.html import format_html, format_html_join
 
 from gossip import services
@@ -26,14 +26,6 @@ from gossip.utils.markup import code_spans
 
 class NodeAdmin(ReadOnlyAdmin):
     """Shows this node's health, addresses, settings and counters."""
-
-    def own_urls(self) -> list[URLPattern]:
-        """Return redirects from the URLs of pages in release 0.8, such as `now/history/`."""
-        return [
-            self.redirect_from("refused", "noderow"),
-            self.redirect_from("history", "historyrow"),
-            self.redirect_from("aside", "entryrow"),
-        ]
 
     def changelist_view(self, request: HttpRequest, extra_context: Any = None) -> HttpResponse:
         """Show the node's page instead of a list with a single row."""

@@ -13,9 +13,7 @@ from django.core.exceptions import PermissionDenied
 from django.core.paginator import Paginator
 from django.db.models import Model, QuerySet, Value
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
-from django.urls import URLPattern, path
 from django.utils.html import format_html
-from django.views.generic import RedirectView
 
 from gossip.admin.live import GossipAdmin
 from gossip.utils.escaping import literal
@@ -68,12 +66,6 @@ class ReadOnlyAdmin(GossipAdmin):
         row: Model = self.model(pk=pk)
         vars(row).update(attributes)
         return row
-
-    def redirect_from(self, name: str, model_name: str) -> URLPattern:
-        """Return a pattern that redirects the URL `now/<name>/` of release 0.8 to a change list."""
-        target = f"{self.admin_site.name}:gossip_{model_name}_changelist"
-        view = RedirectView.as_view(pattern_name=target, query_string=True)
-        return path(f"now/{name}/", self.admin_site.admin_view(view), name=f"gossip_{name}")
 
     def history_view(
         self, request: HttpRequest, object_id: str, extra_context: Any = None
@@ -153,26 +145,17 @@ class MemoryListAdmin(ReadOnlyAdmin):
         raise NotImplementedError
 
     def changelist_view(self, request: HttpRequest, extra_context: Any = None) -> HttpResponse:
-        """Show the list, or redirect if the URL has outdated or unknown query parameters."""
+        """Show the list, or redirect if the URL has unknown query parameters."""
         if not self.has_view_permission(request):
             raise PermissionDenied
         query = request.GET.copy()
-        # Keep bookmarks from earlier releases working: rename `page` to `p`, change `only=inactive`
-        # to `only=left`, and drop an empty `only`.
-        if "page" in query:
-            query.setlist("p", query.pop("page"))
-        if query.get("only") == "inactive":
-            query["only"] = "left"
-        if query.get("only") == "":
-            del query["only"]
         unknown = [name for name in query if name not in _LIST_PARAMETERS and name[:1] != "_"]
         if "only" in query and query["only"] not in self.filters:
             unknown.append("only")
-        for name in unknown:
-            del query[name]
         if unknown:
+            for name in unknown:
+                del query[name]
             messages.warning(request, "The URL had a filter that this page doesn't support.")
-        if query != request.GET:
             return HttpResponseRedirect(f"?{query.urlencode()}")
         title = str(self.opts.verbose_name_plural).capitalize()
         return super().changelist_view(request, {"title": title} | (extra_context or {}))

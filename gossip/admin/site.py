@@ -23,7 +23,7 @@ from gossip.admin import sessions, tables
 from gossip.admin.guards import View, same_origin_only
 from gossip.admin.login_limit import LoginLimit, TooManyAttempts
 from gossip.core.wire.addresses import host_and_port
-from gossip.models import NodeRow, PeerRow
+from gossip.models import PeerRow
 from gossip.utils.client_identity import Client
 from gossip.utils.log import get_logger
 
@@ -124,17 +124,11 @@ class NodeAdminSite(AdminSite):
             return sessions.unavailable("log out", error)
 
     def get_urls(self) -> list[URLPattern | URLResolver]:
-        """Register the model admins of all apps, and return the site's URL patterns.
-
-        Up to release 0.8, a standalone node had pages directly below `admin/now/`, so the patterns
-        that start with `now/` are also added at the top level.
-        """
+        """Register the model admins of all apps, and return the site's URL patterns."""
         autodiscover()
         if not self.is_registered(PeerRow):
             tables.register(self)
-        admins = (self.get_model_admin(it) for it in (PeerRow, NodeRow) if self.is_registered(it))
-        former = [url for it in admins for url in it.urls if str(url.pattern).startswith("now/")]
-        return [*former, *super().get_urls()]
+        return super().get_urls()
 
     def get_app_list(self, request: HttpRequest, app_label: str | None = None) -> list[Any]:
         """Return the apps for the index and the sidebar, with the node's section first."""

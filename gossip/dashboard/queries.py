@@ -31,15 +31,6 @@ VIEWS: Final = {
 The `view` query parameter selects a view. Separate URL paths could clash with those of the site
 that includes the page.
 """
-_IMPLIED: Final = {
-    "prefix": "keys", "after": "keys",
-    "member": "members", "status": "members", "sort": "members", "page": "members",
-    "tag": "services", "before": "history",
-}  # fmt: skip
-"""Maps a query parameter to the view that it selects if the URL has no `view` parameter.
-
-Links from release 0.2 don't have a `view` parameter.
-"""
 STATUSES: Final = ("all", "active", "suspected", "lost", "inactive")
 WORST_FIRST: Final = {"lost": 0, "suspected": 1, "inactive": 2, "unknown": 3, "active": 4}
 _ORDERS: Final[dict[str, Callable[[MemberView], object]]] = {
@@ -95,7 +86,9 @@ class Page(Generic[Row]):
 
 def parse(given: QueryDict) -> PageParams:
     status, sort = given.get("status", "all"), given.get("sort", "trouble")
-    query = PageParams(
+    view = given.get("view", "")
+    return PageParams(
+        view=view if view in VIEWS else "overview",
         prefix=given.get("prefix", "")[:PREFIX],
         after=given.get("after", "")[:MAX_SEARCH_LENGTH],
         flat=given.get("flat") == "1",
@@ -106,12 +99,6 @@ def parse(given: QueryDict) -> PageParams:
         page=_number(given.get("page", ""), 7) or 1,
         before=_number(given.get("before", ""), 16),
     )
-    if (view := given.get("view", "")) in VIEWS:
-        return query._replace(view=view)
-    for name, view in _IMPLIED.items():
-        if getattr(query, name) != getattr(PageParams(), name):
-            return query._replace(view=view, flat=view == "keys")
-    return query
 
 
 def paged(query: PageParams, found: Sequence[Item], row: Callable[[Item], Row]) -> Page[Row]:

@@ -9,7 +9,7 @@ from django.contrib.auth.models import Permission, User
 from django.db import connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
-from django.urls import path, reverse
+from django.urls import path
 
 from gossip.admin import tables
 from gossip.core.errors import WriteRefused
@@ -75,22 +75,6 @@ def test_history_footer_counts_events(client: Client, fake: FakeNode) -> None:
         page = browse(client, "admin", "History")
         assert re.search(rf"\b{footer}\b", page.partition('class="paginator"')[2])
         assert "Events" not in page
-
-
-@pytest.mark.parametrize(
-    ("page", "former", "now"),
-    [
-        ("members", "peerrow", "peerrow"),
-        ("history", "noderow", "historyrow"),
-        ("refused", "noderow", "noderow"),
-    ],
-)
-def test_old_urls_and_url_names_redirect(
-    client: Client, name: str, page: str, former: str, now: str
-) -> None:
-    address = reverse(f"{name}:gossip_{page}")
-    assert address == f"/{name}/gossip/{former}/now/{page}/"
-    assert client.get(f"{address}?q=a")["Location"] == f"/{name}/gossip/{now}/?q=a"
 
 
 @pytest.mark.parametrize("page", ["Members", "History", "Node"])

@@ -283,7 +283,7 @@ def test_writes_report_error_when_no_node_is_running(client: Client) -> None:
     assert "Nothing was changed" in answer.content.decode()
     answer = open_form(client, row + "delete/").submit()
     assert "Nothing was changed" in answer.content.decode()
-    answer = client.get("/admin/now/members/", follow=True)
+    answer = client.get("/admin/gossip/peerrow/", follow=True)
     assert answer.status_code == 503
     assert "no node responds" in answer.content.decode()
 
@@ -449,9 +449,9 @@ def test_members_history_and_node_pages_require_model_permissions(viewer: Client
     User.objects.get(username="viewer").user_permissions.add(permission)
     # No node runs here, so a user who may see the page gets 503.
     assert viewer.get("/admin/gossip/peerrow/").status_code == 503
-    for path in ("history/", "members/forget/?node_id=x", "refused/"):
-        assert viewer.get(f"/admin/now/{path}", follow=True).status_code == 403
-    assert viewer.post("/admin/now/members/forget/", {"node_id": "x"}).status_code == 403
+    for path in ("historyrow/", "peerrow/forget/?node_id=x", "noderow/"):
+        assert viewer.get(f"/admin/gossip/{path}", follow=True).status_code == 403
+    assert viewer.post("/admin/gossip/peerrow/forget/", {"node_id": "x"}).status_code == 403
     index = viewer.get("/admin/").content.decode()
     assert "/peerrow/" in index
     assert "/noderow/" not in index
@@ -475,7 +475,7 @@ def test_wrong_password_from_logged_in_user_counts_towards_login_limit(
 
 def test_anonymous_user_is_redirected_to_login() -> None:
     stranger = Client(headers={"host": "localhost"})
-    for path in (LIST, "/admin/now/members/"):
+    for path in (LIST, "/admin/gossip/peerrow/"):
         assert stranger.get(path).headers["Location"].startswith("/admin/login/")
 
 

@@ -133,7 +133,7 @@ async def test_login_limit_counts_each_client_behind_local_proxy_separately(web,
 
 @pytest.mark.parametrize("root", ["/admin/", "/de/admin/", "/own/"])
 async def test_admin_allows_cross_origin_links_but_rejects_cross_origin_script_tags(web, root):
-    for page in ("login/", "", "gossip/entryrow/", "now/members/", "auth/user/", "missing/"):
+    for page in ("login/", "", "gossip/entryrow/", "gossip/peerrow/", "auth/user/", "missing/"):
         refused = await web.get(root + page, headers=SCRIPT)
         assert refused.status_code == 403
         assert "may not use the admin" in refused.text

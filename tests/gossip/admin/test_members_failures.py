@@ -15,7 +15,7 @@ def test_forget_reports_refused_member_and_continues_with_next(client, fake, ref
     fake.know("0xconnected")
     fake.know("0xlost", "lost")
     data = {"node_id": [refused, "0xlost"]}
-    response = client.post(f"{MEMBERS}now/members/forget/", data, follow=True)
+    response = client.post(f"{MEMBERS}forget/", data, follow=True)
     assert refused in messages(response)[0]
     assert [view.node_id for view in fake.views] == ["0xconnected"]
 

@@ -24,7 +24,7 @@ pytestmark = pytest.mark.django_db
 ENTRIES, MEMBERS, HISTORY, NODE = (
     f"/admin/gossip/{name}row/" for name in ("entry", "peer", "history", "node")
 )
-FORGET = f"{MEMBERS}now/members/forget/"
+FORGET = f"{MEMBERS}forget/"
 PAGES = MEMBERS, HISTORY, NODE
 
 
@@ -73,7 +73,6 @@ def test_member_list_shows_problems_first_and_offers_forget_only_for_disconnecte
     for query, found in {
         "q=own=yes": "me",
         "only=left": "b",
-        "only=inactive": "b",
         "q=left": "b",
     }.items():
         [row] = table(client.get(f"{MEMBERS}?{query}", follow=True).text)
@@ -105,7 +104,7 @@ def test_no_node_message_formats_command_as_code(client: Client) -> None:
 
 def test_old_forget_url_forgets_member(client: Client, fake: FakeNode) -> None:
     fake.know("0xa", "inactive")
-    open_form(client, "/admin/now/members/forget/?node_id=0xa").submit("Forget")
+    open_form(client, "/admin/gossip/peerrow/forget/?node_id=0xa").submit("Forget")
     assert fake.views == []
 
 
@@ -170,7 +169,7 @@ def test_forget_reports_unavailable_node_once_and_changes_nothing(
 ) -> None:
     fake.know("0xa", "inactive")
     fake.unavailable = Unavailable("the view does not answer")
-    answer = client.post("/admin/now/members/forget/", {"node_id": ["0xa", "0xb"]}, follow=True)
+    answer = client.post("/admin/gossip/peerrow/forget/", {"node_id": ["0xa", "0xb"]}, follow=True)
     assert answer.text.count('<li class="error">The view does not answer') == 1
     assert not LogEntry.objects.exists()
     assert [view.record.node_id for view in fake.views] == ["0xa"]
@@ -203,8 +202,6 @@ def test_member_list_is_paginated(client: Client, fake: FakeNode) -> None:
     assert table(client.get(f"{MEMBERS}?p=2").text)[0]["Member"] == "n099"
     assert link(client.get(MEMBERS), "Show all") is None
     assert link(client.get(f"{MEMBERS}?q=n0"), "Show all") is not None
-    bookmarked = client.get("/admin/now/members/?q=&only=&page=2", follow=True)
-    assert table(bookmarked.text)[0]["Member"] == "n099"
 
 
 def test_history_trouble_filter_shows_only_problem_events(client: Client, fake: FakeNode) -> None:
@@ -231,7 +228,7 @@ def test_node_page_names_lost_member_and_links_to_forget_page(client, fake):
     fake.set_overview(reasons=("lost: zulu since 06:02",))
     page = client.get(NODE, follow=True).text
     assert page.count("<code>gossipnode forget zulu</code>") == 1
-    assert f'<a href="{MEMBERS}now/members/forget/">Forget members</a>' in page
+    assert f'<a href="{MEMBERS}forget/">Forget members</a>' in page
 
 
 def test_member_page_shows_history_only_with_permission(client: Client, fake: FakeNode) -> None:
@@ -349,13 +346,6 @@ def test_under_replicated_write_shows_warning_and_is_recorded_in_admin_log(
     assert HINTS["unconfirmed"].replace("`", "") in unescape(strip_tags(page))
     assert "Nothing was changed" not in page
     assert LogEntry.objects.get().is_addition()
-
-
-def test_old_urls_and_url_names_redirect(client: Client) -> None:
-    now = {"members": MEMBERS, "history": HISTORY, "refused": NODE, "aside": ENTRIES}
-    for name, address in now.items():
-        assert client.get(f"/admin/now/{name}/?q=a")["Location"] == f"{address}?q=a"
-        assert client.get(reverse(f"admin:gossip_{name}"))["Location"] == address
 
 
 def sections(page: str) -> list[list[str]]:

@@ -14,7 +14,7 @@ from tests.support.fakes.fake_node import ME
 pytestmark = pytest.mark.django_db
 
 MEMBERS = "/admin/gossip/peerrow/"
-FORGET = f"{MEMBERS}now/members/forget/"
+FORGET = f"{MEMBERS}forget/"
 
 
 def staff(*permissions):

@@ -193,8 +193,8 @@ async def test_members_view_includes_local_node(client: httpx.AsyncClient, fake:
     assert "Members 1 active, 1 suspected" in text
     assert re.search(r"me \S+ own=yes active just now .* this node 1–2 of 2", text)
     assert "No other node has joined" not in text
-    assert ">this node<" in await page(client, "?member=own%3D")
-    assert ">this node<" not in await page(client, "?status=suspected")
+    assert ">this node<" in await page(client, "?view=members&member=own%3D")
+    assert ">this node<" not in await page(client, "?view=members&status=suspected")
 
 
 async def test_history_view_describes_each_kind_of_event(
@@ -313,12 +313,12 @@ async def test_pagination_links_preserve_other_query_parameters(
     for number in range(60):
         fake.know(f"0x{number:02}")
     fake.hold(*(Entry(f"k&{number:02}", 1, b"1") for number in range(60)))
-    text = await page(client, "?page=2&status=active")
+    text = await page(client, "?view=members&page=2&status=active")
     assert "26–50 of 61" in text
     assert 'href="?view=members&amp;status=active"' in text
     assert 'href="?view=members&amp;status=active&amp;page=3"' in text
     assert text.count('class="member"') == 25
-    text = await page(client, "?prefix=k%26")
+    text = await page(client, "?view=keys&flat=1&prefix=k%26")
     assert 'href="?view=keys&amp;prefix=k%26&amp;after=k%2624&amp;flat=1"' in text
     assert text.count('class="entry"') == 25
 
@@ -341,7 +341,7 @@ async def test_views_show_empty_state_messages_without_members_or_data(
     assert "No other node has joined yet." in text
     assert "There are no keys." in text
     assert "Nothing has been refused." in text
-    assert "No key has this prefix." in await page(client, "?prefix=x")
+    assert "No key has this prefix." in await page(client, "?view=keys&flat=1&prefix=x")
 
 
 @pytest.mark.parametrize("tombstones", [0, 300 * 2**20])
@@ -429,7 +429,7 @@ async def test_tags_are_escaped_and_members_can_be_searched_by_tag(
     fake.know("0xa", tags={"role": "signer", "note": f"{HOSTILE}\u202e"})
     fake.know("0xb", tags={"role": "idle"})
     fake.set_overview(me=msgspec.structs.replace(ME, tags={"own": "yes"}))
-    text = await page(client, "?member=Role%3Dsigner")
+    text = await page(client, "?view=members&member=Role%3Dsigner")
     assert re.findall(r'class="member" data-name="(\w+)"', text) == ["0xa"]
     assert "<code>role=signer</code>" in text
     assert "<code>own=yes</code>" in await page(client)

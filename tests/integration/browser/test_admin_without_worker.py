@@ -26,7 +26,7 @@ def pages(browser, tmp_path_factory):
             logged_in(visit).wait_for_selector("#user-tools")
             paths = {
                 "members": "peerrow/",
-                "forget": f"peerrow/now/members/forget/?node_id={other.client.node_id()}",
+                "forget": f"peerrow/forget/?node_id={other.client.node_id()}",
                 "node": "noderow/",
                 "entry": "entryrow/flag/change/",
             }

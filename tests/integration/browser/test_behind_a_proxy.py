@@ -74,7 +74,7 @@ def test_admin_login_and_links_work_behind_proxy(visit: Visit, node: NodeProcess
     # Ignore the console error for `/favicon.ico`. That path is outside the node's prefix, and the
     # proxy serves nothing there.
     visit.silence_expected = True
-    page = logged_in(visit, "node1/admin/now/members/")
+    page = logged_in(visit, "node1/admin/gossip/peerrow/")
     expect(page.get_by_role("cell", name="this node")).to_be_visible()
     page.get_by_role("link", name="View site").click()
     page.wait_for_selector("#live[data-state=live]")

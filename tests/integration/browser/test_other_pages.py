@@ -106,11 +106,11 @@ def test_entry_list_columns_fit_laptop_screen(visit: Visit, node: NodeProcess) -
 
 
 def test_member_list_columns_fit_laptop_screen(visit: Visit) -> None:
-    page = logged_in(visit, "admin/now/members/")
+    page = logged_in(visit, "admin/gossip/peerrow/")
     assert page.locator(".results").evaluate("it => it.scrollWidth - it.clientWidth") == 0
 
 
-@pytest.mark.parametrize("path", ["now/members/", "now/history/", "gossip/noderow/"])
+@pytest.mark.parametrize("path", ["gossip/peerrow/", "gossip/historyrow/", "gossip/noderow/"])
 def test_admin_page_fits_phone_screen(visit: Visit, path: str) -> None:
     visit.page.set_viewport_size({"width": PHONE["width"], "height": PHONE["height"]})
     page = logged_in(visit, f"admin/{path}")

@@ -150,7 +150,7 @@ def test_key_folders_can_be_navigated_with_and_without_javascript(
 
 def test_writes_on_other_nodes_appear_without_reload(cluster: Cluster, visit: Open) -> None:
     visited = visit()
-    page = visited.open("?prefix=shown/")
+    page = visited.open("?view=keys&flat=1&prefix=shown/")
     writer = cluster.nodes[2].client
     expect(page.get_by_text("No key has this prefix.")).to_be_visible()
     writer.set("shown/k", {"n": [1, 2.5, None]})
@@ -174,7 +174,7 @@ def test_html_in_keys_and_values_is_shown_as_text(cluster: Cluster, visit: Open)
     cluster.nodes[1].client.set("hostile/__proto__", "x" * 100_000)
     for scripted in (True, False):
         visited = visit(java_script_enabled=scripted)
-        page = visited.open("?prefix=hostile/", live=scripted)
+        page = visited.open("?view=keys&flat=1&prefix=hostile/", live=scripted)
         row = page.locator("#entries > li").filter(has_text="onerror")
         row.locator("summary").click()
         expect(row.locator(".key")).to_contain_text("<script>alert(2)</script>")
@@ -210,7 +210,7 @@ def test_data_can_be_paged_and_searched_by_prefix(cluster: Cluster, visit: Open)
 
 def test_key_can_be_added_edited_and_deleted(cluster: Cluster, visit: Open) -> None:
     visited = visit()
-    page, reader = visited.open("?prefix=by/hand"), cluster.nodes[1].client
+    page, reader = visited.open("?view=keys&flat=1&prefix=by/hand"), cluster.nodes[1].client
     page.get_by_text("Add a key").click()
     page.get_by_label("Key", exact=True).fill("by/hand")
     page.get_by_label("Value, as JSON", exact=True).fill('{"a": 1}')
@@ -236,7 +236,7 @@ def test_concurrent_change_is_reported_and_typed_input_is_kept(
     visited = visit()
     visited.silence_expected = True  # The browser logs the rejected write as a console error.
     cluster.nodes[0].client.set("typed/k", "first")
-    page = visited.open("?prefix=typed/")
+    page = visited.open("?view=keys&flat=1&prefix=typed/")
     row = entry(page, "typed/k")
     row.locator("summary").click()
     row.get_by_label("New value, as JSON").fill('"mine"')
@@ -306,7 +306,7 @@ def test_page_reports_stopped_node_and_reconnects_after_restart(
 ) -> None:
     visited = visit()
     visited.silence_expected = True
-    page = visited.open("?prefix=back/")
+    page = visited.open("?view=keys&flat=1&prefix=back/")
     node = cluster.nodes[0]
     node.stop()
     expect(page.get_by_role("alert")).to_contain_text("has not responded since")
@@ -333,7 +333,7 @@ def test_health_reasons_are_shown_with_explanation(cluster: Cluster, visit: Open
 def test_hidden_tab_does_not_poll_node(cluster: Cluster, visit: Open) -> None:
     visited = visit()
     visited.page.clock.install()
-    page = visited.open("?prefix=tab/")
+    page = visited.open("?view=keys&flat=1&prefix=tab/")
     asked: list[str] = []
     page.on("request", lambda request: asked.append(request.url))
 
@@ -379,7 +379,7 @@ def test_every_view_fits_desktop_and_phone_screens(
     cluster: Cluster, visit: Open, size: dict[str, int]
 ) -> None:
     cluster.nodes[1].client.set("long/" + "k" * 500, "v" * 5_000)
-    page = visit(viewport=size).open("?prefix=long/")
+    page = visit(viewport=size).open("?view=keys&flat=1&prefix=long/")
     page.locator("#entries summary").click()
     for view in VIEWS:
         assert page.evaluate("document.documentElement.scrollWidth") == size["width"], page.url

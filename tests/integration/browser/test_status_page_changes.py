@@ -44,7 +44,7 @@ def expanded(page: Page, key: str) -> Locator:
 def editing(visit: Visit, node: NodeProcess, key: str) -> Locator:
     """Create a key, type `"mine"` as its new value, and return its row."""
     node.client.set(key, "first")
-    row = expanded(visit.open(f"?prefix={key.partition('/')[0]}/"), key)
+    row = expanded(visit.open(f"?view=keys&flat=1&prefix={key.partition('/')[0]}/"), key)
     row.get_by_label("New value").fill('"mine"')
     return row
 
@@ -162,7 +162,7 @@ def test_second_concurrent_change_is_also_reported(visit: Visit, node: NodeProce
 @pytest.mark.parametrize("size", [1, 20_000])
 def test_deletion_is_confirmed_for_any_size(visit: Visit, node: NodeProcess, size: int) -> None:
     node.client.set("sized/k", "x" * size)
-    row = expanded(visit.open("?prefix=sized/"), "sized/k")
+    row = expanded(visit.open("?view=keys&flat=1&prefix=sized/"), "sized/k")
     expect(row.get_by_role("button")).to_have_count(2 if size == 1 else 1)
     row.get_by_role("button", name="Delete").click()
     expect(visit.page.get_by_text("Deleted sized/k.")).to_be_in_viewport()

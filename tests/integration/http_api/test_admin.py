@@ -59,15 +59,15 @@ def test_admin_add_change_and_delete_replicate_to_other_nodes(
 def test_admin_lists_members_and_forgets_dead_member(cluster: Cluster, browser: Browser) -> None:
     victim = cluster.nodes[-1]
     node_id = victim.client.node_id()
-    page = browser.get(f"/admin/now/members/?q={node_id}")
+    page = browser.get(f"/admin/gossip/peerrow/?q={node_id}")
     assert "1 result" in page
     assert "Forget…" not in page
-    assert "is connected" in browser.post(f"/admin/now/members/forget/?node_id={node_id}").text
+    assert "is connected" in browser.post(f"/admin/gossip/peerrow/forget/?node_id={node_id}").text
     victim.kill()
     first = cluster.clients[0]
     eventually(lambda: first.statuses()[node_id] == "suspected")
-    assert "Forget…" in browser.get(f"/admin/now/members/?q={node_id}")
-    answer = browser.post(f"/admin/now/members/forget/?node_id={node_id}")
+    assert "Forget…" in browser.get(f"/admin/gossip/peerrow/?q={node_id}")
+    answer = browser.post(f"/admin/gossip/peerrow/forget/?node_id={node_id}")
     assert "Forgotten: " in answer.text
     eventually(lambda: first.statuses()[node_id] == "inactive")
     cluster.revive()
@@ -77,9 +77,7 @@ def test_admin_lists_members_and_forgets_dead_member(cluster: Cluster, browser: 
 def test_admin_pages_load(browser: Browser) -> None:
     for path in (
         "/admin/",
-        "/admin/now/members/",
-        "/admin/now/history/",
-        "/admin/now/refused/",
+        "/admin/gossip/historyrow/",
         "/admin/gossip/entryrow/",
         "/admin/gossip/peerrow/",
         "/admin/gossip/noderow/",

@@ -51,7 +51,7 @@ def test_admin_works_with_daphne_worker_redis_and_postgres(tmp_path, postgres_se
             MEMBERS: "zulu",
             f"{MEMBERS}{peer_id}/change/": "Recent history",
             f"{MEMBERS}{peer_id}/history/": "Change history",
-            f"{MEMBERS}now/members/forget/?node_id={peer_id}": "zulu",
+            f"{MEMBERS}forget/?node_id={peer_id}": "zulu",
             HISTORY: "result_list",
             ENTRIES: "motd",
             f"{ENTRIES}add/": "Plain text",
@@ -71,7 +71,7 @@ def test_admin_works_with_daphne_worker_redis_and_postgres(tmp_path, postgres_se
 
         peer.kill()
         eventually(lambda: "Forget…" in browser.get(MEMBERS))
-        forgotten = browser.post(f"{MEMBERS}now/members/forget/?node_id={peer_id}")
+        forgotten = browser.post(f"{MEMBERS}forget/?node_id={peer_id}")
         assert "Forgotten: zulu" in forgotten.text
         assert "zulu" in browser.get("/admin/")
         eventually(lambda: "zulu" in browser.get(HISTORY))

@@ -67,7 +67,7 @@ def test_pages_show_damaged_key_html_escaped_and_set_command_repairs_key(tmp_pat
         assert "damaged" in unread.errors
         with closing(Browser(node)) as browser:
             assert "Log out" in browser.log_in().text
-            for path in ("/", "/admin/now/history/"):
+            for path in ("/", "/admin/gossip/historyrow/"):
                 # Wait for the key, because the admin's health warning appears before the event.
                 eventually(lambda path=path: "&lt;b&gt;broken" in browser.get(path))
                 assert "Stored keys are damaged" in browser.get(path)

@@ -26,11 +26,7 @@ class BatchBody(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     entries: list[msgspec.Raw] | None = None
     """Entries to merge, each in the format of a line from an export file."""
     check: list[str] | None = None
-    """For a dry run, the keys that the client wants to write.
-
-    This is a separate list rather than a flag on each write, because an older node might ignore the
-    flag and perform the write.
-    """
+    """For a dry run, the keys that the client wants to write."""
     copies: parsers.CopiesField = msgspec.UNSET
 
 

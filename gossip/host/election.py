@@ -182,7 +182,9 @@ class _LockElection:
     @asynccontextmanager
     async def lead(self, engine: Engine, epoch: int) -> AsyncIterator[None]:  # noqa: ARG002
         settings = self._settings
-        server = RpcServer(engine.hub, engine.interface, shared=engine, settings=settings)
+        server = RpcServer(
+            engine.hub, engine.interface, counters=engine.counters, settings=settings
+        )
         async with (
             serve_locally(server, settings.data_dir),
             snapshot_cache.publish_snapshots(settings, engine),

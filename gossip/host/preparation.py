@@ -148,7 +148,7 @@ def _make_first_user(settings: NodeSettings) -> None:
 def _keep_files_private(settings: NodeSettings) -> None:
     """Make the node's key file and other sensitive files accessible only to their owner.
 
-    Files from an earlier release or a restored backup may have wider permissions.
+    Stored files, such as those of a restored backup, may have wider permissions.
     """
     names = (KEY_FILE, SECRET_FILE, ELSEWHERE_FILE)
     keep_private(*(settings.data_dir / name for name in names))

@@ -393,7 +393,7 @@ class Runner:
         """
         await self._wait(in_thread(lambda: prepare_tables(self._settings)))
         # Check the stored members again. They may have changed while this process was a standby,
-        # and the tables of an old release can't be read before they are migrated.
+        # and the stored tables may not be readable before they are migrated.
         await self._wait(cut_off.check_members(self._settings, self._role))
         engine, database = await self._wait(in_thread(lambda: builder.build(election.last_epoch)))
         async with AsyncExitStack() as held:

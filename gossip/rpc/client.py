@@ -182,22 +182,22 @@ class RpcClient:
         except TimeoutError:
             raise Unavailable(self.last_error) from None
 
-    async def call(self, method: Method[P, T], *arguments: P.args, **hints: P.kwargs) -> T:
+    async def call(self, method: Method[P, T], *arguments: P.args, **_: P.kwargs) -> T:
         """Call a method in the worker and return its result.
 
-        Pass all arguments by position, except for the keyword-only hints (see `protocol`).
+        Pass all arguments by position.
 
         This re-raises the method's errors. It raises `Unavailable` if the worker can't be reached,
         and `WriteUnanswered` if a write was sent but its response was lost.
         """
         session = await self._wait_for_session()
         result: T = protocol.result_of(
-            method, self._result(await session.request(method, arguments, **hints))
+            method, self._result(await session.request(method, arguments))
         )
         return result
 
     async def stream(
-        self, within: float, method: Stream[P, T], *arguments: P.args, **hints: P.kwargs
+        self, within: float, method: Stream[P, T], *arguments: P.args, **_: P.kwargs
     ) -> AsyncGenerator[T, None]:
         """Request a listing from the worker on a new connection, and yield its items.
 
@@ -206,7 +206,7 @@ class RpcClient:
         await self._wait_for_session()
         connection = await self.connect(protocol.STREAM)
         try:
-            await connection.send(protocol.encode(protocol.call(0, method, arguments, **hints)))
+            await connection.send(protocol.encode(protocol.call(0, method, arguments)))
             while True:
                 async with lag_tolerant_timeout(within):
                     response = protocol.decode_response(await connection.recv(decode=False))
@@ -453,13 +453,13 @@ class _Session:
         """The connection for new subscriptions. That of an earlier session may be dead."""
 
     async def request(
-        self, method: Callable[..., object], arguments: tuple[object, ...], **hints: object
+        self, method: Callable[..., object], arguments: tuple[object, ...]
     ) -> protocol.RpcResponse:
         number = next(self._numbers)
         future: asyncio.Future[protocol.RpcResponse] = asyncio.get_running_loop().create_future()
         self._pending[number] = method.__name__, future
         try:
-            self._send_buffer.put(protocol.call(number, method, arguments, **hints))
+            self._send_buffer.put(protocol.call(number, method, arguments))
             return await future
         finally:
             del self._pending[number]

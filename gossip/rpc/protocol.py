@@ -1,10 +1,7 @@
 """The RPC protocol between the processes of a node: the methods of `NodeInterface`, called by name.
 
-A method's type annotations determine how its arguments and its result are encoded.
-
-A keyword-only argument is a *hint*: a flag that lets the worker save work, and that the worker may
-ignore. Hints are sent separately from the other arguments, so a method can gain one without
-breaking calls between processes that run different releases.
+A method's type annotations determine how its arguments and its result are encoded. All arguments are
+passed by position.
 
 A client opens one connection for all its calls, on which requests and responses are sent in
 groups, and one for all its watchers and listeners. It opens a separate connection for each listing,
@@ -16,7 +13,6 @@ from collections import Counter, deque
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager, suppress
 from functools import cache
-from inspect import getfullargspec
 from math import ceil
 from typing import (
     Any,
@@ -107,10 +103,11 @@ class Worker(NodeInterface, Protocol):
     async def counters(self) -> Location | None:
         """Return where to find the shared change counters that invalidate read caches, if any."""
 
-    async def step(
-        self, prefix: str, after: str, *, live: bool = False
-    ) -> tuple[list[Entry], bool]:
-        """Return the first chunk of `entries`, and whether corrupt keys may be missing."""
+    def steps(self, prefix: str, after: str, live: bool) -> AsyncIterator[list[Entry]]:
+        """Stream the chunks of a listing. See `NodeReader.entries`."""
+
+    async def step(self, prefix: str, after: str, live: bool) -> tuple[list[Entry], bool]:
+        """Return the first chunk of `steps`, and whether corrupt keys may be missing."""
 
     def changes(
         self, interest: ChangeFilter, after: str | None
@@ -134,8 +131,6 @@ class RpcRequest(msgspec.Struct, frozen=True, array_like=True):
     number: int
     method: str
     arguments: msgspec.Raw
-    hints: dict[str, Any] = {}
-    """The keyword-only arguments. Releases before 0.10 neither send nor read this field."""
 
 
 class RpcFault(msgspec.Struct, frozen=True, array_like=True):
@@ -192,11 +187,6 @@ decode_responses: Final = msgspec.msgpack.Decoder(list[RpcResponse]).decode
 
 
 @cache
-def _hint_names(method: str) -> list[str]:
-    return getfullargspec(getattr(Worker, method)).kwonlyargs
-
-
-@cache
 def _decoders(method: str) -> tuple[msgspec.msgpack.Decoder[Any], msgspec.msgpack.Decoder[Any]]:
     """Return two decoders for an RPC method: one for its arguments, and one for its result.
 
@@ -204,8 +194,6 @@ def _decoders(method: str) -> tuple[msgspec.msgpack.Decoder[Any], msgspec.msgpac
     """
     kinds = get_type_hints(getattr(Worker, method))
     result = kinds.pop("return")
-    for name in _hint_names(method):
-        del kinds[name]
     if get_origin(result) is AsyncIterator:
         (item,) = get_args(result)
         result = item | None
@@ -215,22 +203,14 @@ def _decoders(method: str) -> tuple[msgspec.msgpack.Decoder[Any], msgspec.msgpac
     )
 
 
-def call(
-    number: int, method: Callable[..., object], arguments: tuple[object, ...], **hints: object
-) -> RpcRequest:
+def call(number: int, method: Callable[..., object], arguments: tuple[object, ...]) -> RpcRequest:
     """Return the message that calls a method of `Worker`."""
-    return RpcRequest(number, method.__name__, msgspec.Raw(encode(arguments)), hints)
+    return RpcRequest(number, method.__name__, msgspec.Raw(encode(arguments)))
 
 
 def arguments_of(request: RpcRequest) -> tuple[Any, ...]:
     found: tuple[Any, ...] = _decoders(request.method)[0].decode(request.arguments)
     return found
-
-
-def hints_of(request: RpcRequest) -> dict[str, Any]:
-    """Return the request's hints, without any that only a later release knows."""
-    known = _hint_names(request.method)
-    return {name: value for name, value in request.hints.items() if name in known}
 
 
 def result_response(

@@ -228,18 +228,12 @@ class RemoteNode:
 
     async def _get_and_cache(self, keys: list[str]) -> list[Entry | None]:
         if (cache := await self._read_cache()) is None:
-            return await self._get(keys)
+            return await self._call_if_connected(Worker.get_many, keys)
         counts, wall = [cache.counters.count(key) for key in keys], instant().wall
-        entries = await self._get(keys)
+        entries = await self._call_if_connected(Worker.get_many, keys)
         for key, count, entry in zip(keys, counts, entries, strict=False):
             cache.keep(key, count, wall, entry)
         return entries
-
-    async def _get(self, keys: list[str]) -> list[Entry | None]:
-        if len(keys) == 1:
-            # Use `get` for a single key, because workers of earlier releases have no `get_many`.
-            return [await self._call_if_connected(Worker.get, keys[0])]
-        return await self._call_if_connected(Worker.get_many, keys)
 
     async def _read_cache(self) -> ReadCache | None:
         """Return the read cache for the current connection to the worker, creating it if needed.
@@ -249,9 +243,8 @@ class RemoteNode:
         self._require_connection()
         if (session := self.client.session) is not self._cache[0]:
             self._cache, requested_at = (session, None), monotonic_ns()
-            # Ask where the worker's change counters are. An older worker rejects this call, which
-            # leaves the session without a cache. If the call is cancelled, reset `_cache` so that
-            # the next read asks again.
+            # Ask where the worker's change counters are. If the call fails, the session has no
+            # cache. If it is cancelled, reset `_cache` so that the next read asks again.
             with suppress(Unavailable):
                 try:
                     location = await self.client.call(Worker.counters)
@@ -295,9 +288,7 @@ class RemoteNode:
             # The socket file is gone, so no stream can be opened. Use the existing connection
             # instead. If the whole data directory was deleted, this listing may be an export that
             # rescues the last copy of the data.
-            step, self.client.partial = await self.client.call(
-                Worker.step, prefix, after, live=live
-            )
+            step, self.client.partial = await self.client.call(Worker.step, prefix, after, live)
             if not step:
                 return
             yield step
@@ -306,7 +297,7 @@ class RemoteNode:
             async with AsyncExitStack() as held:
                 keeps_stream = not self._kept_streams.locked()
                 await held.enter_async_context(self._kept_streams if keeps_stream else self._turns)
-                stream = self.client.stream(within, Worker.entries, prefix, after, live=live)
+                stream = self.client.stream(within, Worker.steps, prefix, after, live)
                 await held.enter_async_context(aclosing(stream))
                 if keeps_stream:
                     async for step in stream:
@@ -324,8 +315,7 @@ class RemoteNode:
         try:
             return await self._call_if_connected(Worker.find_members, wanted)
         except Unavailable:
-            # The worker is unreachable, or runs an earlier release without this method. Filter
-            # locally.
+            # The worker is unreachable, so filter the cached members.
             return wanted.select(await self.members())
 
     async def absent(self) -> list[MemberView]:

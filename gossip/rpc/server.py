@@ -12,7 +12,7 @@ from hmac import compare_digest
 from http import HTTPStatus
 from math import inf
 from pathlib import Path
-from typing import Any, Final, Protocol
+from typing import Any, Final
 from weakref import WeakSet
 
 import msgspec
@@ -86,14 +86,7 @@ class Address(msgspec.Struct, frozen=True, array_like=True):
     """The path of a Unix socket, which is used instead of host and port. It may be too long for
     `connect()`, so use `gossip.utils.unix_sockets.connected_socket`."""
     store: Store | None = None
-    """The worker's database. None if only its socket is known, or in an earlier release."""
-
-
-class Shared(Protocol):
-    """The state that an engine shares with other processes, in addition to its `NodeInterface`."""
-
-    @property
-    def counters(self) -> ChangeCounters: ...
+    """The worker's database. None if only its socket is known."""
 
 
 async def _no_check() -> None:
@@ -123,11 +116,11 @@ class RpcServer:
         *,
         check: Callable[[], Awaitable[None]] = _no_check,
         lease_left: Callable[[], float] = lambda: inf,
-        shared: Shared | None = None,
+        counters: ChangeCounters | None = None,
         settings: NodeSettings | None = None,
     ) -> None:
         self._lease_left = lease_left
-        self._shared = shared
+        self._counters = counters
         self._hub = hub
         self._node = node
         self._secret = secret
@@ -150,24 +143,20 @@ class RpcServer:
         if settings is not None:
             self._handlers[protocol.SETTINGS] = partial(settings_check.serve, settings)
         self._streams: dict[str, Callable[..., AsyncGenerator[object, None]]] = {
-            "entries": self._entries,
+            "steps": self._steps,
             "changes": self._changes,
             "messages": self._messages,
         }
         self._connected = 0
-        self._standbys = 0
+        self.standbys = 0
+        """The number of standby workers that are connected to this server."""
         self.draining = 0
         """The number of connected web processes that are draining."""
 
     @property
     def processes(self) -> int:
         """The number of RPC clients connected to this server, excluding standbys."""
-        return max(0, self._connected - self._standbys)
-
-    @property
-    def standbys(self) -> int:
-        """The number of standby workers that are connected to this server."""
-        return self._standbys
+        return max(0, self._connected - self.standbys)
 
     async def open(self, host: str, port: int = 0) -> int:
         """Listen on TCP, and return the port. If `port` is in use, choose a free one instead."""
@@ -241,9 +230,9 @@ class RpcServer:
         self.draining -= 1
 
     async def _serve_standby(self, connection: ServerConnection) -> None:
-        self._standbys += 1
+        self.standbys += 1
         await connection.wait_closed()
-        self._standbys -= 1
+        self.standbys -= 1
 
     # Calls
 
@@ -279,9 +268,9 @@ class RpcServer:
 
     async def _handle_request(self, responses: SendBuffer, request: protocol.RpcRequest) -> None:
         try:
-            ours: dict[str, Any] = {"counters": self._counters, "step": self._step}
+            ours: dict[str, Any] = {"counters": self._locate_counters, "step": self._step}
             method = ours.get(request.method) or getattr(self._node, request.method)
-            result = await method(*protocol.arguments_of(request), **protocol.hints_of(request))
+            result = await method(*protocol.arguments_of(request))
             response = protocol.result_response(request.number, result, self._node.stale)
         except GossipError as error:
             response = protocol.error_response(request.number, error, self._node.stale)
@@ -293,25 +282,23 @@ class RpcServer:
             )
         responses.put(response)
 
-    async def _counters(self) -> Location | None:
-        return None if self._shared is None else self._shared.counters.location()
+    async def _locate_counters(self) -> Location | None:
+        return None if self._counters is None else self._counters.location()
 
-    async def _step(
-        self, prefix: str, after: str, *, live: bool = False
-    ) -> tuple[list[Entry], bool]:
-        async with aclosing(self._entries(prefix, after, live=live)) as steps:
+    async def _step(self, prefix: str, after: str, live: bool) -> tuple[list[Entry], bool]:
+        async with aclosing(self._steps(prefix, after, live)) as steps:
             return await anext(steps, []), self._node.partial
 
     def _extend_counters(self) -> None:
-        if self._shared is not None:
-            self._shared.counters.extend(self._lease_left)
+        if self._counters is not None:
+            self._counters.extend(self._lease_left)
 
     # Streams
 
     async def _begin(self, request: protocol.RpcRequest) -> AsyncGenerator[object, None]:
         await self._check()
         stream = self._streams[request.method]
-        return stream(*protocol.arguments_of(request), **protocol.hints_of(request))
+        return stream(*protocol.arguments_of(request))
 
     async def _serve_subscriptions(self, connection: ServerConnection) -> None:
         await Sender(connection, self._node, self._begin, self._call_tasks).serve()
@@ -333,8 +320,8 @@ class RpcServer:
             end = protocol.error_response(0, error, node.stale)
         await connection.send(protocol.encode(end))
 
-    async def _entries(
-        self, prefix: str, after: str, *, live: bool = False
+    async def _steps(
+        self, prefix: str, after: str, live: bool
     ) -> AsyncGenerator[list[Entry], None]:
         async for step in self._node.entries(prefix, after, live=live):
             yield step

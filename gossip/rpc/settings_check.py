@@ -57,8 +57,7 @@ async def follow(upstream: Upstream, settings: NodeSettings) -> None:
     while True:
         await upstream.wait_connected(None)
         session = upstream.session
-        # Ignore connection errors. For example, a worker that runs an older release rejects this
-        # connection.
+        # Ignore connection errors, because the loop connects again.
         with suppress(Unavailable, ConnectionClosed, msgspec.DecodeError):
             connection = await upstream.connect(protocol.SETTINGS)
             try:

@@ -95,12 +95,11 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     resident_memory: int | None = None
     """The resident memory of the process that runs the node, in bytes.
 
-    It is None if that process has no `/proc`, or runs a release that doesn't report it.
+    It is None if that process has no `/proc`.
     """
     cpu_seconds: float | None = None
     """The CPU time that the process has used since it started to run the node.
 
     Earlier CPU time is left out so that a takeover resets the counter. Otherwise, Prometheus would
-    show all the previous work of the new process as one spike. It is None if the process runs a
-    release that doesn't report it.
+    show all the previous work of the new process as one spike.
     """

@@ -273,7 +273,7 @@ class NodeReader(Protocol):
 
         Pass `live=True` if you don't need tombstones, so that the node can skip them. You must
         still filter the result. It can include expired entries and keys that were just deleted, and
-        it includes all tombstones if it comes from the database or from a worker before 0.10.
+        it includes all tombstones if it comes from the database.
         """
 
 

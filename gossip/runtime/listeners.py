@@ -38,8 +38,7 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
     """The node ID of the sender, which may be the local node."""
     topic: str
     """The topic that the sender chose."""
-    # The field is called `value` between a node's processes, which may run different releases.
-    raw: bytes = msgspec.field(name="value")
+    raw: bytes
     """The content as normalized JSON."""
     to: str | None = None
     """The recipient's node ID, or `None` if the message was sent to all members."""
@@ -50,8 +49,7 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
     deadline: int | None = None
     """When the sender of a query stops waiting, as Unix time in milliseconds on the local clock.
 
-    It is `None` if the message isn't a query, or if the sender's release doesn't report it. It is
-    ignored when messages are compared.
+    It is `None` if the message isn't a query. It is ignored when messages are compared.
     """
 
     def __eq__(self, other: object) -> bool:

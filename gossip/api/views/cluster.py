@@ -23,18 +23,12 @@ from gossip.api.responses import success
 from gossip.api.scopes import require_right, rights_of
 from gossip.api.views.base import NodeView
 from gossip.core.health import Problem, kind_of
-from gossip.core.members.record import NATIVE
 from gossip.core.stats import MemberView
 
 SERIALIZE_STEP: Final = 250
 """The number of list items that a view serializes before it lets other tasks run."""
 
 _META: Final = "__meta_gossip_"
-_WITH_METRICS: Final = frozenset({NATIVE, "gx1"})
-"""A member serves `/metrics` if it announces one of these capabilities.
-
-Current gossipnode releases announce `NATIVE`, and nodes of version 0.1 announce `gx1`.
-"""
 _PORTS: Final = {"http": 80, "https": 443}
 
 _not_in_label = re.compile("[^A-Za-z0-9_]").sub
@@ -225,7 +219,7 @@ def target_groups(members: Iterable[MemberView]) -> list[dict[str, object]]:
     return [
         _group(member, member.record.api_endpoint)
         for member in members
-        if member.record.api_endpoint and not _WITH_METRICS.isdisjoint(member.record.capabilities)
+        if member.record.api_endpoint and member.record.native
     ]
 
 

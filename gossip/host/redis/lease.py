@@ -26,8 +26,7 @@ _MISSING, _RELEASED = -2, -1
 # 1. The lease, which is an empty string after it has been released.
 # 2. The greatest epoch of any worker that has renewed the lease.
 # 3. A key that exists while a standby is polling.
-# 4. In `_RENEW`, the active worker's address. In `_TAKE`, this key and the following ones are
-#    obsolete keys to delete.
+# 4. In `_RENEW`, the active worker's address.
 # 5. In `_RENEW`, a description of the last worker's database, which never expires.
 #
 # With the argument `cautious`, `_TAKE` acquires a released lease, but not one whose key is missing.
@@ -50,7 +49,6 @@ end
 redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2])
 -- It may have been the standby itself.
 redis.call('DEL', KEYS[3])
-redis.call('UNLINK', unpack(KEYS, 4))
 return {'taken', tonumber(redis.call('GET', KEYS[2]) or '') or 0}
 """
 
@@ -102,7 +100,7 @@ class LastWorker(NamedTuple):
 
     epoch: int
     store: bytes | None
-    """Its `Lease.store`. Workers of release 0.10 and earlier leave only their epoch."""
+    """Its `Lease.store`, or None if Redis has none."""
 
 
 class Lease:
@@ -137,9 +135,6 @@ class Lease:
         self._keys = [
             _key(prefix, name) for name in ("lease", "epoch", "standby", "place", "store")
         ]
-        # These Redis keys are obsolete, and are deleted when the lease is acquired. Release 0.1
-        # used them for a copy of the node's data and its last report.
-        self._of_release_0_1 = [_key(prefix, name) for name in ("entries", "order", "report")]
         self._take = Script(redis, _TAKE)
         self._renew = Script(redis, _RENEW)
         self._release = Script(redis, _RELEASE)
@@ -223,7 +218,7 @@ class Lease:
     async def _try(self, *, cautious: bool) -> bool:
         sent = self._clock()
         outcome, *found = await self._take(
-            [*self._keys[:3], *self._of_release_0_1],
+            self._keys[:3],
             self._value,
             self._milliseconds,
             "web" if self._web else "cautious" if cautious else "",

@@ -227,7 +227,7 @@ class LeaseElection:
             engine.interface,
             check=guard.check_call,
             lease_left=lambda: self._lease.term - self._lease.age,
-            shared=engine,
+            counters=engine.counters,
             settings=settings,
         )
         remote, local = self._servers = server(secret), server(secret)

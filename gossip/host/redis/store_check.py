@@ -105,7 +105,7 @@ class WorkerCheck:
         """Raise `WrongWorker` if this process must reject the worker for using another database.
 
         `theirs` is the worker's description of its database. The check is repeated only when that
-        description changes. Workers of earlier releases don't publish one, and are always accepted.
+        description changes. A worker that was found by its socket has none, and is accepted.
         """
         if theirs is None:
             self._theirs, self._node.refusal = None, ""

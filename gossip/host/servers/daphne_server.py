@@ -168,9 +168,6 @@ def _claim(endpoint: str) -> None:
 
     Twisted's lock is a link to a process ID. After a container restarts, a live process often has
     that ID, so Daphne would never start again if we left the old lock in place.
-
-    We still let Twisted create a new lock. Releases before 0.12.0 replace an abandoned socket only
-    if that lock exists, so they need it when somebody goes back to one of them after a crash.
     """
     if found := re.fullmatch(r"unix:(?:address=)?([^:=\\]+)(:(mode|backlog)=\d+)*", endpoint):
         # If we can't create the `.claim` file or examine the socket, rely on Twisted's lock.

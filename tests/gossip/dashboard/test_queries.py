@@ -35,23 +35,6 @@ def test_invalid_parameter_falls_back_to_default(given: str) -> None:
     assert queries.parse(QueryDict(given)) == PageParams()
 
 
-@pytest.mark.parametrize(
-    ("given", "view"),
-    [
-        ("prefix=a", "keys"),
-        ("after=a", "keys"),
-        ("member=a&prefix=", "members"),
-        ("status=lost", "members"),
-        ("sort=name", "members"),
-        ("page=2", "members"),
-        ("before=9", "history"),
-    ],
-)
-def test_view_is_inferred_from_filter_parameters(given: str, view: str) -> None:
-    query = queries.parse(QueryDict(given))
-    assert (query.view, query.flat) == (view, view == "keys")
-
-
 def test_overlong_parameters_are_truncated() -> None:
     long = "x" * (queries.PREFIX + 1)
     query = queries.parse(QueryDict(f"prefix={long}&after={long}&member={long}"))

@@ -104,7 +104,7 @@ async def test_listing_raises_unavailable_if_worker_is_lost(world, monkeypatch):
     resumed = asyncio.Event()
     monkeypatch.setattr(FakeNode, "entries", stalled)
     await world.client.begin()
-    listing = world.client.stream(DEADLINE, Worker.entries, "", "")
+    listing = world.client.stream(DEADLINE, Worker.steps, "", "", False)
     assert await anext(listing) == []
     await world.search_fails(WrongWorker("another database"))
     resumed.set()

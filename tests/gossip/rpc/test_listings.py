@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from gossip.core.events import KeyWrite
-from gossip.rpc import protocol
 from gossip.rpc.remote import KEPT_STREAMS
 from gossip.runtime.interfaces import STEP
 from tests.support.fakes.node_interfaces import same_machine, socket_path
@@ -25,10 +24,10 @@ async def test_concurrent_listings_return_all_keys_despite_limit_on_open_rpc_str
         await made.interface.batch([KeyWrite(key, b"1") for key in keys])
         stream, opened = made.interface.client.stream, set[object]()
 
-        async def counted(*arguments: object, **hints: bool) -> AsyncIterator[object]:
+        async def counted(*arguments: object) -> AsyncIterator[object]:
             opened.add(mark := object())
             try:
-                async for step in stream(*arguments, **hints):
+                async for step in stream(*arguments):
                     yield step
             finally:
                 opened.remove(mark)
@@ -55,8 +54,3 @@ async def test_worker_sends_tombstones_only_if_listing_needs_them(
         for live, expected in ((True, "ac"), (False, "abc")):
             steps = made.interface.entries(live=live)
             assert "".join([entry.key async for step in steps for entry in step]) == expected
-
-
-def test_worker_ignores_hint_from_later_release() -> None:
-    request = protocol.call(1, protocol.Worker.entries, ("a", ""), live=True, unknown=True)
-    assert protocol.hints_of(protocol.decode_request(protocol.encode(request))) == {"live": True}

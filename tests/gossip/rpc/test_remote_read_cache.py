@@ -19,8 +19,7 @@ async def test_entries_stay_cached_until_connection_closes(monkeypatch):
         valid=True,
     )
     monkeypatch.setattr(CounterReader, "open", lambda *_: counters)
-    shared = SimpleNamespace(counters=counters, tags=None)
-    server = RpcServer(Listening(), FakeNode(), "secret", shared=shared)
+    server = RpcServer(Listening(), FakeNode(), "secret", counters=counters)
     address = Address(1, "127.0.0.1", await server.open("127.0.0.1"), "secret")
     remote = RemoteNode(AsyncMock(return_value=address), None)
     try:

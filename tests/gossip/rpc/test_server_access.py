@@ -30,8 +30,8 @@ class Served:
         self.stack = stack
         self.hub, self.node = Listening(), FakeNode()
         self.taken_over = False
-        shared = SimpleNamespace(counters=SimpleNamespace(extend=lambda _: None))
-        self.server = RpcServer(self.hub, self.node, "secret", check=self.check, shared=shared)
+        counters = SimpleNamespace(extend=lambda _: None)
+        self.server = RpcServer(self.hub, self.node, "secret", check=self.check, counters=counters)
         stack.push_async_callback(self.server.close)
         self.socket = self.port = None
 
@@ -114,7 +114,7 @@ async def test_replaced_worker_rejects_write(tcp):
 
 @pytest.mark.parametrize(
     ("method", "arguments"),
-    [(Worker.entries, ("", "")), (Worker.changes, (ChangeFilter(), None))],
+    [(Worker.steps, ("", "", False)), (Worker.changes, (ChangeFilter(), None))],
     ids=["listing", "watch"],
 )
 async def test_replaced_worker_rejects_stream(tcp, method, arguments):

@@ -222,16 +222,6 @@ async def test_worker_without_lease_does_not_publish_address(
     assert await redis.exists(PLACE, EPOCH) == 0
 
 
-async def test_acquiring_lease_deletes_obsolete_keys_of_version_0_1(
-    redis: Redis, active: Lease
-) -> None:
-    await redis.hset("{p}:entries", "k", "1")
-    await redis.zadd("{p}:order", {"k": 0})
-    await redis.set("{p}:report", "1")
-    await active.acquire()
-    assert await redis.keys("*") == [LEASE.encode()]
-
-
 async def test_standby_waits_twice_the_lease_duration_after_redis_loses_all_data(
     redis: Redis, clock: Clock, active: Lease, standby: Lease
 ) -> None:

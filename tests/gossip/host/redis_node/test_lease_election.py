@@ -178,7 +178,9 @@ async def test_client_uses_socket_of_lease_holder_if_tcp_address_is_unreachable(
     try:
         await node.client.wait_connected(DEADLINE)
         # A stream opens a connection of its own.
-        assert [step async for step in node.client.stream(DEADLINE, Worker.entries, "", "")] == []
+        assert [
+            step async for step in node.client.stream(DEADLINE, Worker.steps, "", "", False)
+        ] == []
     finally:
         await node.close()
 

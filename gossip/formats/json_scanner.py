@@ -67,8 +67,7 @@ class Value(NamedTuple):
 class Scanner:
     """Reads a stream of JSON values piece by piece. Invalid JSON raises `ArchiveFault`."""
 
-    def __init__(self, parts: Iterable[bytes]) -> None:
-        """`parts` are chunks of UTF-8. A character must not be split between two chunks."""
+    def __init__(self, parts: Iterable[str]) -> None:
         self._parts = iter(parts)
         self._text = ""
         self._at = 0
@@ -102,7 +101,7 @@ class Scanner:
         It covers at least `MAX_TEXT_SIZE` characters, or the rest of the file.
         """
         self.peek()
-        return Scanner([self._text[self._at :].encode()])
+        return Scanner([self._text[self._at :]])
 
     def value(self) -> Value:
         """Parse and return the next complete value."""
@@ -175,12 +174,6 @@ class Scanner:
         found = self._text[self._at : self._at + 20]
         if not found:
             refuse(self.line, f"the file ends unexpectedly{where}. {INCOMPLETE}")
-        if "\0" in found:
-            refuse(
-                self.line,
-                "the file contains a NUL character, so it may be UTF-16 without a byte-order mark."
-                " Save it as UTF-8",
-            )
         if found.startswith(("//", "/*", "#")):
             problem = "comments aren't allowed"
         elif found[0] in ",]}" and self._text[: self._at + 1].rstrip("]} \t\r\n").endswith(","):
@@ -198,8 +191,8 @@ class Scanner:
         texts = [self._text[self._at :]]
         size = len(texts[0])
         for part in self._parts:
-            texts.append(part.decode(errors="replace"))
-            size += len(texts[-1])
+            texts.append(part)
+            size += len(part)
             if size >= 2 * MAX_TEXT_SIZE:
                 break
         else:

@@ -49,7 +49,7 @@ class Reader:
 
     def __init__(
         self,
-        parts: Iterable[bytes],
+        parts: Iterable[str],
         limits: Limits,
         latest: int,
         *,

@@ -1,11 +1,13 @@
 """Reads the source of an import (a file, standard input or a backup), and writes an export."""
 
+import json
 import sqlite3
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
-from io import BufferedReader
+from functools import partial
+from io import BufferedReader, TextIOWrapper
 from itertools import chain
 from pathlib import Path
 from tempfile import NamedTemporaryFile
@@ -24,11 +26,11 @@ from gossip.stores.files import sync, sync_path
 from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
 from gossip.stores.location import SQLITE_FILE
 from gossip.stores.sqlite import uri_to_read
-from gossip.utils.charsets import Undecodable, lines
 from gossip.utils.escaping import in_text
 
 _MAGIC: Final = b"SQLite format 3\0"
-# Select NULL as the signature: the first release has no such column, and a restore doesn't need it.
+# Select NULL as the signature: the oldest stored format has no such column, and a restore doesn't
+# need it.
 # Read every row regardless of the prefix, because a key or the index may be corrupt.
 _ROWS: Final = """
     SELECT key, version, value, expires_at, timestamp, origin, value_hash, entry_hash, NULL
@@ -80,21 +82,16 @@ def _plan(file: str, options: Options, spool: Spool) -> ImportPlan:
         if file != STDIO and (database := database_of(Path(file))):
             plan = _of_backup(database, options, spool)
         else:
-            with _reading(file) as source, closing(lines(source, _CHUNK_LENGTH)) as parts:
+            with _reading(file) as source, decoded(source) as parts:
                 plan = _of_text(parts, options, spool)
-    except (ArchiveFault, Undecodable) as fault:
-        raise GossipError(f"Nothing was imported from {source_name}. {_sentence(fault)}") from fault
+    except ArchiveFault as fault:
+        raise GossipError(f"Nothing was imported from {source_name}. {fault}.") from fault
     if options.prefix and not (spool or plan.left_out or plan.damaged_in_source.count):
         raise GossipError(
             f"Nothing was imported from {source_name}, because no key begins with"
             f" {options.prefix!r}. Check the value of --prefix."
         )
     return plan
-
-
-def _sentence(fault: Exception) -> str:
-    text = str(fault)
-    return f"{text[0].upper()}{text[1:].rstrip('.')}."
 
 
 def _of_backup(database: Path, options: Options, spool: Spool) -> ImportPlan:
@@ -109,7 +106,7 @@ def _of_backup(database: Path, options: Options, spool: Spool) -> ImportPlan:
     return plan
 
 
-def _of_text(parts: Iterable[bytes], options: Options, spool: Spool) -> ImportPlan:
+def _of_text(parts: Iterable[str], options: Options, spool: Spool) -> ImportPlan:
     latest = int(time.time() * 1_000) + MAX_VERSION_LEAD
     reader = Reader(parts, Limits(), latest, known=options.format, prefix=options.prefix)
     merges = reader.format is Format.EXPORT and not (options.restore or options.overwrite)
@@ -133,6 +130,25 @@ def _reading(file: str) -> Iterator[BufferedReader]:
     else:
         with Path(file).open("rb") as source:
             yield source
+
+
+@contextmanager
+def decoded(source: BufferedReader) -> Iterator[Iterator[str]]:
+    """Yield an iterator over the text of a JSON file, which may be UTF-8, UTF-16 or UTF-32.
+
+    Raises `ArchiveFault` if the file isn't valid in the encoding that its first bytes indicate.
+    """
+    text = TextIOWrapper(source, json.detect_encoding(source.peek(4)))
+    try:
+        yield iter(partial(text.readline, _CHUNK_LENGTH), "")
+    except UnicodeDecodeError as error:
+        raise ArchiveFault(
+            f"The file's encoding isn't valid {error.encoding.upper()}. Save it as UTF-8, without"
+            " compression"
+        ) from error
+    finally:
+        # Leave the source open, because it may be standard input.
+        text.detach()
 
 
 def database_of(path: Path) -> Path | None:
@@ -182,7 +198,7 @@ def _checked(row: Row) -> Entry | Damaged:
 
 def _moved_aside(database: sqlite3.Connection) -> Iterator[Damaged]:
     """Yield the keys that the node had found corrupt, and hadn't repaired before the backup."""
-    # Backups from earlier releases have no `gossip_damaged` table.
+    # Backups in the oldest stored formats have no `gossip_damaged` table.
     if database.execute("SELECT 1 FROM sqlite_master WHERE name = 'gossip_damaged'").fetchone():
         yield from (Damaged(str(key)) for [key] in database.execute(_MOVED_ASIDE))
 

@@ -1,9 +1,9 @@
 """Tests that every import format is read correctly, and that invalid files give clear errors."""
 
+import gzip
 import json
 import tracemalloc
 from collections.abc import Callable, Iterator
-from contextlib import closing
 from io import BufferedReader, BytesIO
 from typing import Any
 
@@ -14,7 +14,7 @@ from gossip.formats import json_scanner
 from gossip.formats.detection import Format
 from gossip.formats.json_scanner import ArchiveFault
 from gossip.formats.reading import Reader
-from gossip.utils.charsets import Undecodable, lines
+from gossip.management.transfer.files import decoded
 
 VALUES = {"a/ä": "Grüße", "b": '{"n": 1}'}
 FIRST = {"format": "gossipnode-state", "release": 1}
@@ -50,12 +50,13 @@ SAVED: dict[str, Callable[[list[Any]], bytes]] = {
     "Notepad": lambda each: text(each, indent=2).replace("\n", "\r\n").encode("utf-8-sig"),
     "PowerShell": lambda each: text(each).replace("\n", "\r\n").encode("utf-16"),
     "big-endian": lambda each: f"\ufeff\n\n{text(each)}\n".encode("utf-16-be"),
+    "UTF-16 without byte-order mark": lambda each: text(each).encode("utf-16-le"),
 }
 
 
 def read(given: bytes | str, **options: Any) -> tuple[Format, dict[str, Any]]:
     data = given.encode() if isinstance(given, str) else given
-    with closing(lines(BufferedReader(BytesIO(data)), 50)) as parts:
+    with decoded(BufferedReader(BytesIO(data))) as parts:
         reader = Reader(parts, Limits(), 10**13, **options)
         return reader.format, {entry.key: entry.data for _, entry in reader}
 
@@ -144,13 +145,13 @@ def test_format_option_resolves_ambiguous_file() -> None:
         ('{"header":{"cluster_id":1,"member_id":2,"revision":1,"raft_term":2}}', "etcdctl"),
         (text([FIRST, LISTED[0] | {"expires_at": 5}]), "line 2: .*did you mean `expiresAt`"),
         ('{"success":true,"state":{"data":{"a":{"value":1,"ttl":5}}}}', "mean `expiresAt`"),
-        ('{"a": 1}'.encode("utf-16-le"), "UTF-16 without a byte-order mark"),
-        ('{"a": 1}'.encode("utf-16-be"), "UTF-16 without a byte-order mark"),
-        ('{\n"a": "ä"}'.encode("cp1252"), "line 2 is not UTF-8"),
+        ('{\n"a": "ä"}'.encode("cp1252"), "encoding isn't valid UTF-8. Save it as UTF-8"),
+        ('{"a": 1}'.encode("utf-16")[:-1], "encoding isn't valid UTF-16"),
+        pytest.param(gzip.compress(b"{}"), "without compression", id="gzip"),
     ],
 )
 def test_invalid_file_error_includes_line_and_cause(given: bytes | str, expected: str) -> None:
-    with pytest.raises((ArchiveFault, Undecodable), match=expected):
+    with pytest.raises(ArchiveFault, match=expected):
         read(given)
 
 
@@ -187,6 +188,7 @@ def test_json_object_with_keys_named_action_and_node_is_read_as_plain_object() -
 @pytest.fixture
 def short_sight(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(json_scanner, "MAX_TEXT_SIZE", 200)
+    monkeypatch.setattr("gossip.management.transfer.files._CHUNK_LENGTH", 50)
 
 
 @pytest.mark.usefixtures("short_sight")
@@ -208,10 +210,10 @@ def test_value_longer_than_buffer_is_rejected() -> None:
 @pytest.mark.slow
 @pytest.mark.usefixtures("short_sight")
 def test_large_single_line_file_is_read_with_bounded_memory() -> None:
-    def parts() -> Iterator[bytes]:
-        yield b'{"success":true,"data":{"first":0'
-        yield from (b',"%d":"%b"' % (number, b"x" * 100) for number in range(5_000))
-        yield b"}}"
+    def parts() -> Iterator[str]:
+        yield '{"success":true,"data":{"first":0'
+        yield from (f',"{number}":"{"x" * 100}"' for number in range(5_000))
+        yield "}}"
 
     tracemalloc.start()
     try:
@@ -239,6 +241,6 @@ def test_missing_key_in_later_entry_is_reported_without_list_of_formats():
 
 
 def test_consul_entry_with_two_values_is_refused() -> None:
-    given = b'[{"key":"a","flags":0,"value":"MQ==","value":"Mg=="}]'
+    given = '[{"key":"a","flags":0,"value":"MQ==","value":"Mg=="}]'
     with pytest.raises(ArchiveFault, match="'value' twice"):
         list(Reader([given], Limits(), 1))

@@ -164,14 +164,14 @@ def _copy_files(database_file: Path, data_dir: Path, target: Path) -> None:
 def _damage(copy: Path) -> str | None:
     """Check the copied database's structure and entries. Describe the damage, or return None.
 
-    The database may have been written by any release.
+    The database may be in any stored format.
     """
     # Import these lazily, because they load our models, which need Django to be set up first.
     from gossip.stores.damage import named
     from gossip.stores.row_scan import lenient
     from gossip.stores.rows import ENTRY_COLUMNS
 
-    # Select NULL as the signature, because the first release has no such column.
+    # Select NULL as the signature, because the oldest stored format has no such column.
     query = f"SELECT {', '.join(ENTRY_COLUMNS)}, NULL FROM gossip_entry"  # noqa: S608
     keys = []
     with closing(sqlite3.connect(copy)) as database:

@@ -70,25 +70,24 @@ def _over_http(missing: GossipError) -> list[KeyHolder]:
         listed, absent = _get_peers("all"), _get_peers(ABSENT)
     except (OSError, HTTPException, ValueError):
         raise missing from None
-    if not listed.get("success"):
-        raise GossipError(
-            f"The node on port {settings.GOSSIP.port} refused to list its members"
-            f" ({listed.get('message')}). Run this command with the same settings and API tokens as"
-            " the node."
-        )
-    # Earlier releases reject `status=absent`, so that response may have no `peers`.
-    peers = [*listed["peers"], *(peer | {"status": ABSENT} for peer in absent.get("peers", ()))]
+    peers = [*listed, *(peer | {"status": ABSENT} for peer in absent)]
     return [
         KeyHolder(peer.get("clusterKeys", []), peer["status"], peer["nodeId"], peer.get("name", ""))
         for peer in peers
     ]
 
 
-def _get_peers(status: str) -> Any:
+def _get_peers(status: str) -> list[dict[str, Any]]:
     node = settings.GOSSIP
     host = "127.0.0.1" if node.host in _WILDCARD_HOSTS else node.host
     tokens = node.read_tokens or node.api_tokens
     headers = {"Authorization": f"Bearer {min(tokens)}"} if tokens else {}
     with closing(HTTPConnection(host, node.port, timeout=_HTTP_TIMEOUT)) as connection:
         connection.request("GET", f"/gossip/peers?status={status}", headers=headers)
-        return json.loads(connection.getresponse().read())
+        body = json.loads(connection.getresponse().read())
+    if not body.get("success"):
+        raise GossipError(
+            f"The node on port {node.port} refused to list its members ({body.get('message')})."
+            " Run this command with the same settings and API tokens as the node."
+        )
+    return list(body["peers"])

@@ -5,13 +5,13 @@ import os
 import time
 from argparse import Namespace
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from itertools import chain, groupby, takewhile
 from typing import Final, cast
 
 from gossip.core.errors import GossipError
 from gossip.core.limits import Limits
-from gossip.core.replica.entries import MAX_VERSION, Entry
+from gossip.core.replica.entries import Entry
 from gossip.core.replica.owned_keys import OWNED, forgery, is_forged, owner_of
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
@@ -33,7 +33,6 @@ from gossipnode.cli.exit_codes import ExitCode, Failure
 from gossipnode.cli.options import parsed_copies
 from gossipnode.cli.output import print_stderr
 from gossipnode.client import (
-    BadRequest,
     Client,
     ClientError,
     ConditionFailed,
@@ -184,11 +183,8 @@ def _check_merge(client: Client, plan: ImportPlan) -> None:
     The plan is updated to skip the entries that aren't newer than the node's own. Raises `Refused`
     if an entry doesn't have a signature that the node requires. The quota isn't checked.
     """
-    if (unsigned := _compare_versions(client, plan)) is None:
-        return
-    if (checked := _check(client, [])) is None:
-        _probe_merge(client, unsigned)
-    elif checked.signatures_required:
+    unsigned = _compare_versions(client, plan)
+    if unsigned is not None and _check(client, []).signatures_required:
         raise Refused(str(forgery(unsigned)))
 
 
@@ -200,58 +196,12 @@ def _check_writes(client: Client, plan: ImportPlan) -> None:
     """
     _compare_values(client, plan)
     for keys in in_batches(json_text(entry.key) for entry in plan.spool):
-        if (checked := _check(client, keys)) is None:
-            _probe_writes(client, plan)
-            return
-        for owner in filter(None, set(map(owner_of, checked.foreign))):
+        for owner in filter(None, set(map(owner_of, _check(client, keys).foreign))):
             plan.drop_owned(owner)
 
 
-def _check(client: Client, keys: list[bytes]) -> Checked | None:
+def _check(client: Client, keys: list[bytes]) -> Checked:
     return client._call(check(keys))  # noqa: SLF001  # only this command needs the request
-
-
-# Nodes before version 0.4 don't support the `check` request. To learn which keys the token may
-# write, and whether such a node requires signatures, we have to see how it rejects a write. So the
-# functions below send writes that always fail, using a version that no node accepts or stores.
-
-
-def _probe_merge(client: Client, key: str) -> None:
-    try:
-        client.merge([encode_entry(Entry(key, MAX_VERSION, b"null"))], copies=1)
-    except (BadRequest, Unavailable) as error:
-        # The node checks the signature before the version, so a version error means that it doesn't
-        # require signatures.
-        if error.reason != "version":
-            raise
-
-
-def _probe_writes(client: Client, plan: ImportPlan) -> None:
-    for batch in in_batches(_impossible_write(entry.key) for entry in plan.spool):
-        # The node checks the token's scope for every key before it evaluates the conditions.
-        try:
-            with suppress(ConditionFailed):
-                client.batch(batch)
-        except Unavailable as error:
-            if error.retry_after is not None:
-                # The request was throttled, so we don't know if the token may write these keys.
-                raise
-    for owner, entries in groupby(plan.spool.entries(OWNED), lambda entry: owner_of(entry.key)):
-        if owner is None:
-            continue
-        key = next(entries).key
-        other = f"{key}-" if len(key.encode()) < Limits().key else owner
-        try:
-            with suppress(ConditionFailed):
-                client.batch([Write(key, None), _impossible_write(other)])
-        except Refused as error:
-            if error.reason != "owner":
-                raise
-            plan.drop_owned(owner)
-
-
-def _impossible_write(key: str) -> Write:
-    return Write(key, None, if_version=MAX_VERSION)
 
 
 def _compare_versions(client: Client, plan: ImportPlan) -> str | None:

@@ -20,7 +20,7 @@ DEFAULT: Final = "http://localhost:3001"
 MAX_URLS: Final = 64
 """The maximum number of URLs. A call may try each one, so more would only delay its error."""
 _API_PATH: Final = re.compile(
-    r"/(gossip(/(aside|batch|data|events|export|health|history|messages"
+    r"/(gossip(/(batch|data|events|export|health|history|messages"
     r"|peers|state|stats|tags)(/.*)?)?"
     r"|p2p/(peers|stats)|api/(docs|schema)|metrics|healthz|readyz|ws)/?$"
 )

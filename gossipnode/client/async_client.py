@@ -314,7 +314,7 @@ class AsyncClient:
         await self._call(endpoints.forget(node_id))
 
     async def members(
-        self, status: str | None = endpoints.DEFAULT_STATUS, *, tag: str | Iterable[str] | None = ()
+        self, status: str | None = None, *, tag: str | Iterable[str] | None = ()
     ) -> list[Member]:
         """List the members of the cluster, as one node sees them.
 

@@ -7,7 +7,6 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 import httpx
 
-from gossipnode.client import older_nodes
 from gossipnode.client.arguments import json_number, query_text
 from gossipnode.client.endpoints import (
     FIRST,
@@ -26,11 +25,10 @@ from gossipnode.client.errors import (
     Unavailable,
     Unconfirmed,
     UnexpectedAnswer,
-    as_sentence,
     with_hint,
 )
 from gossipnode.client.models import Change, Copies, Write
-from gossipnode.client.responses import CHECK_URL, STALE, fields, not_caught_up, require_route
+from gossipnode.client.responses import CHECK_URL, STALE, fields, require_route
 from gossipnode.client.sse import MAX_TEXT_SIZE
 
 MAX_KEYS: Final = 1_000
@@ -133,15 +131,10 @@ class Checked(NamedTuple):
     """Whether `merge` requires the owner's signature on each key that belongs to a node."""
 
 
-def check(keys: Sequence[bytes]) -> Call[Checked | None]:
-    """Build the request that asks whether the client may write these JSON-encoded keys.
+def check(keys: Sequence[bytes]) -> Call[Checked]:
+    """Build the request that asks whether the client may write these JSON-encoded keys."""
 
-    Its result is `None` if the node is too old to support the check.
-    """
-
-    def read(response: httpx.Response) -> Checked | None:
-        if older_nodes.rejects_field(response.status_code, response.text, "check"):
-            return None
+    def read(response: httpx.Response) -> Checked:
         found = _fields(response)
         return Checked(found["foreign"], found["signaturesRequired"])
 
@@ -242,17 +235,14 @@ class Export:
         return {"method": "GET", "url": "gossip/export", "params": self._query}
 
     def check(self, response: httpx.Response) -> None:
-        """Raise `ClientError` if the request failed, or the data is incomplete without `partial`.
+        """Raise `ClientError` if the request failed.
 
         If the status is an error, the caller must have read the body already.
         """
         if not response.is_success:
             require_route(response, "export by URL")
             fields(response)
-        # Older nodes export even incomplete data, so check the header here.
-        self.stale = mark = response.headers.get(STALE)
-        if mark in {"provisional", "behind"} and "partial" not in self._query:
-            raise not_caught_up(mark)
+        self.stale = response.headers.get(STALE)
 
     def lines(self, received: bytes) -> list[bytes]:
         """Add a chunk of the response, and return the lines that it completes, with line breaks."""
@@ -339,15 +329,7 @@ def _body(name: bytes, items: Sequence[bytes], copies: Copies | None) -> bytes:
 
 def _fields(response: httpx.Response) -> dict[str, Any]:
     require_route(response, "accept batches")
-    try:
-        return fields(response)
-    except BadRequest as error:
-        # A node that is too old for batches responds to a large one with 413 rather than 404,
-        # because it checks the size before the path. Mention that possible cause in the error.
-        if response.status_code == 413 and error.key is None and error.reason is None:
-            hint = (
-                "If there is a proxy in front of the node, raise its limit for request bodies to"
-                " at least 1 MiB. Otherwise, the node is too old for batches, so upgrade it."
-            )
-            raise BadRequest(f"{as_sentence(error)} {hint}") from None
-        raise
+    if response.status_code == 413 and b'"reason"' not in response.content:
+        error = BadRequest("A proxy in front of the node rejected the batch as too large.")
+        raise with_hint(error, "Raise the proxy's limit for request bodies to at least 1 MiB.")
+    return fields(response)

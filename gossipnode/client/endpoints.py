@@ -12,15 +12,13 @@ from urllib.parse import quote
 import httpx
 
 from gossipnode.client.arguments import checked_text, json_number, query_text, tag_filters
-from gossipnode.client.errors import BadRequest, KeyMissing, Unsupported, as_sentence, with_hint
+from gossipnode.client.errors import BadRequest, KeyMissing, as_sentence
 from gossipnode.client.models import Absent, AtVersion, Change, Copies, Entry, Health, Member
 from gossipnode.client.responses import (
     STALE,
-    UPGRADE,
     fields,
     log_warnings,
     not_caught_up,
-    require_copies,
     require_route,
     unexpected,
 )
@@ -83,12 +81,9 @@ class Call(Generic[T]):
         if not self.is_read:
             log_warnings(response)
         try:
-            result = self.read(response)
+            return self.read(response)
         except (AttributeError, KeyError, TypeError, ValueError) as error:
             raise unexpected(response.request, "has a missing or invalid field") from error
-        if self.waits_for_copies:
-            require_copies(response)
-        return result
 
     def needs_readiness(self, response: httpx.Response, result: T) -> bool:
         """Return whether to check `/readyz` before trusting that keys are missing.
@@ -191,18 +186,6 @@ def page(
     return Call(read, "GET", "gossip/state", query, shows_absence=lambda _: not partial)
 
 
-class _DefaultStatus(str):
-    """The default `status` argument, which means `all`, or `active` in a search by tag.
-
-    It has its own type so that it can be told apart from an explicit `"all"`.
-    """
-
-    __slots__ = ()
-
-
-DEFAULT_STATUS: Final = _DefaultStatus("all")
-
-
 def members(status: str | None, tag: str | Iterable[str] | None = ()) -> Call[list[Member]]:
     """List the members that have this status and all of these tags.
 
@@ -211,13 +194,9 @@ def members(status: str | None, tag: str | Iterable[str] | None = ()) -> Call[li
     wanted = tag_filters(tag)
 
     def read(response: httpx.Response) -> list[Member]:
-        peers = fields(response)["peers"]
-        # A node that is too old for tags ignores the tag filter, and would return wrong matches.
-        if wanted and not all("tags" in payload for payload in peers):
-            raise with_hint(Unsupported("The node is too old to search members by tag."), UPGRADE)
-        return [_member(payload) for payload in peers]
+        return [_member(payload) for payload in fields(response)["peers"]]
 
-    if status is None or status is DEFAULT_STATUS:
+    if status is None:
         status = "active" if wanted else "all"
     status = query_text("status", status)
     return Call(read, "GET", "gossip/peers", {"status": status, "tag": wanted})
@@ -359,10 +338,7 @@ def required_version(
 
 
 def copies_option(copies: Copies | None) -> dict[str, Copies]:
-    """Return the `copies` option for a request, or raise `BadRequest` if it is invalid.
-
-    The client validates the option itself, because an older node might ignore an invalid one.
-    """
+    """Return the `copies` option for a request, or raise `BadRequest` if it is invalid."""
     if copies is None:
         return {}
     if copies == "all":

@@ -146,8 +146,7 @@ class AnswerLost(ClientError):
 class Unconfirmed(ClientError):
     """The write was stored, but fewer nodes than `copies` confirmed it in time.
 
-    The write will still replicate, so don't retry it. This exception is also raised if the node
-    stored the write but is too old to support `copies`.
+    The write will still replicate, so don't retry it.
 
     Attributes:
         copies: The number of nodes that are known to have the write on disk.

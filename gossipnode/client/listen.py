@@ -133,7 +133,7 @@ class Subscriber(MessageReader[Message | Gap]):
         self._must_move = False
         self._held: list[Message | Gap | None] = []
         """The last items from the old connection, held back until the new one is open."""
-        self._offsets: tuple[float, float] | None = None
+        self._offsets = 0.0, 0.0
         """How many seconds our wall clock and our monotonic clock were each ahead of the node's
         clock when the `hello` event arrived.
         """
@@ -209,20 +209,16 @@ class Subscriber(MessageReader[Message | Gap]):
                     raise Unavailable(_reason(event))
 
     def _on_hello(self, hello: dict[str, Any]) -> list[Message | Gap | None]:
-        self._offsets = None
-        if "now" in hello:
-            now = hello["now"] / 1000
-            self._offsets = self._wall_clock() - now, self.nodes.clock() - now
+        now = hello["now"] / 1000
+        self._offsets = self._wall_clock() - now, self.nodes.clock() - now
         # Report the gap only after reconnecting. The caller may react by reloading its data, and
         # would miss any messages sent between that reload and the reconnection.
         items, self._held = [*self._held, Gap() if self._is_open else None], []
         self._is_open = self._is_connected = True
         return items
 
-    def _offset(self) -> float | None:
+    def _offset(self) -> float:
         """Return how many seconds the local wall clock is ahead of the node's clock."""
-        if self._offsets is None:
-            return None
         # Our wall clock may have been adjusted since we connected, and we can't tell whether the
         # node's clock was too. Compute the offset for both cases and use the larger one, so that
         # queries don't expire early.
@@ -337,8 +333,4 @@ def _message(event: ServerSentEvent, via: str = "", offset: float | None = None)
 
 def _reason(end: ServerSentEvent) -> str:
     """Say why the node ended a stream. `retry_delay` adds what the caller may have missed."""
-    if message := end.data.get("message"):
-        return as_sentence(f"The node closed the stream: {message}")
-    if reason := end.data.get("reason"):
-        return f"The node closed the stream, and gave only the reason code {reason!r}."
-    return "The node closed the stream without giving a reason."
+    return as_sentence(f"The node closed the stream: {end.data['message']}")

@@ -2,12 +2,12 @@
 
 import json
 import logging
+import re
 from contextlib import suppress
 from typing import Any, Final, get_args
 
 import httpx
 
-from gossipnode.client import older_nodes
 from gossipnode.client.errors import (
     AnswerLost,
     BadRequest,
@@ -38,6 +38,8 @@ _CATCHING_UP: Final = frozenset({"provisional", "refused", "catching-up", "behin
 
 _UNKNOWN_OUTCOME: Final = frozenset({"unanswered", "internal"})
 """The reasons with which the node itself, rather than a proxy, reports an unknown outcome."""
+_QUOTED: Final = re.compile(r"""(?<!\w)['"`].*['"`]""", re.DOTALL)
+"""Matches from the first opening quotation mark to the last closing one."""
 
 CHECK_URL: Final = "Check the port and the path in the URL, and any proxy in front of the node."
 """The hint for a response that doesn't seem to come from a node."""
@@ -45,8 +47,6 @@ _INCLUDE_URLS: Final = (
     "A Django site serves the API only if its URLconf includes gossip.urls. For example, with"
     ' path("cluster/", include("gossip.urls")), the node\'s URL is http://localhost:8000/cluster.'
 )
-UPGRADE: Final = "Upgrade the node, or use a node that runs a newer release."
-"""The hint for a request that the node is too old for."""
 
 _log = logging.getLogger("gossipnode.client")
 
@@ -90,13 +90,13 @@ def require_caught_up(readiness: httpx.Response) -> None:
 
 
 def log_warnings(response: httpx.Response) -> None:
-    """Log the warnings about changed values that nodes up to release 0.13.0 send."""
+    """Log the warnings about changed values that a node of 0.13.0 sends."""
     warnings = _object(response).get("warnings") if b'"warnings"' in response.content else None
     _log_each(warnings)
 
 
 def log_query_warnings(response: httpx.Response) -> None:
-    """Log the node's warnings about a query. They are in a header, because the body is a stream."""
+    """Log the warnings about a query, which a node of 0.13.0 sends in a header."""
     with suppress(ValueError):
         _log_each(json.loads(response.headers.get("Gossip-Warnings", "[]")))
 
@@ -117,7 +117,7 @@ def require_route(response: httpx.Response, ability: str) -> None:
     payload = _object(response)
     if _is_outcome_unknown(response, payload):
         return
-    reason = _reason(response, payload)
+    reason = _reason(payload)
     if response.status_code == 405 or not payload.get("message") or reason == "no-route":
         error = Unsupported(
             f"{_status_line(response)} Either the node is too old to {ability}, or the server"
@@ -128,15 +128,6 @@ def require_route(response: httpx.Response, ability: str) -> None:
         if response.status_code == 404 and not payload:
             hint += f" {_INCLUDE_URLS}"
         raise with_hint(error, with_proxy_advice(hint, response.request))
-
-
-def require_copies(response: httpx.Response) -> None:
-    """Raise `Unconfirmed` if the node stored the write but is too old to support `copies`."""
-    if "copies" not in _object(response):
-        error = Unconfirmed(
-            "The node stored the write, but is too old to wait for more than one copy."
-        )
-        raise with_hint(error, "Don't retry the write. To use `copies`, upgrade the node.")
 
 
 def unexpected(request: httpx.Request, problem: str) -> UnexpectedAnswer:
@@ -173,12 +164,18 @@ def _object(response: httpx.Response) -> dict[str, Any]:
     return payload if isinstance(payload, dict) else {}
 
 
-def _reason(response: httpx.Response, payload: dict[str, Any]) -> str | None:
-    if isinstance(reason := payload.get("reason"), str):
-        return reason
-    if payload.get("success") is not False:
-        return None
-    return older_nodes.infer_reason(response, str(payload.get("message", "")))
+def _reason(payload: dict[str, Any]) -> str | None:
+    # A proxy's JSON can have a `reason` of any type.
+    return reason if isinstance(reason := payload.get("reason"), str) else None
+
+
+def _may_still_happen(message: str) -> bool:
+    """Return whether the message says that the outcome of a write is unknown.
+
+    These words override `effect`, because a proxy that has retried a write may add them without
+    changing that field. Quoted text is ignored, because a key can contain any words.
+    """
+    return "may still happen" in _QUOTED.sub("", message)
 
 
 def _is_unconfirmed(response: httpx.Response, payload: dict[str, Any]) -> bool:
@@ -194,13 +191,13 @@ def _is_outcome_unknown(response: httpx.Response, payload: dict[str, Any]) -> bo
     if response.request.method == "GET" or _is_unconfirmed(response, payload):
         return False
     status, message = response.status_code, str(payload.get("message", ""))
-    if older_nodes.may_still_happen(status, message):
+    if _may_still_happen(message):
         return True
     if payload.get("effect") == "unknown":
         # The node may be unsure whether it has recorded the delete of a missing key. The caller
         # still needs `KeyMissing`, because the key has no value in either case.
         # Forgetting a member without a worker stays `Unavailable`, because it is safe to repeat.
-        return payload.get("reason") not in {"missing-key", "unavailable"}
+        return _reason(payload) not in {"missing-key", "unavailable"}
     # With a 5xx status, a node rejects a write only with 503 or 507, and always with a message. Any
     # other 5xx response is a crash, or comes from a proxy that may have forwarded the write.
     return response.is_server_error and not (status in {503, 507} and message)
@@ -208,7 +205,7 @@ def _is_outcome_unknown(response: httpx.Response, payload: dict[str, Any]) -> bo
 
 def _error(response: httpx.Response, payload: dict[str, Any]) -> ClientError:
     """Return the exception for an error response, with the response's fields as its attributes."""
-    reason, hint = _reason(response, payload), payload.get("hint")
+    reason, hint = _reason(payload), payload.get("hint")
     error: ClientError
     if _is_outcome_unknown(response, payload):
         error = AnswerLost(_with_doubt(response, str(payload.get("message", ""))))
@@ -222,9 +219,6 @@ def _error(response: httpx.Response, payload: dict[str, Any]) -> ClientError:
         elif payload.get("effect") in get_args(Effect) and not isinstance(error, Unconfirmed):
             error.effect = payload["effect"]
         elif isinstance(error, Unavailable | StateFull) and _is_gateway_error(response, payload):
-            error.effect = "unknown"
-        elif reason == "missing-key" and "ifVersion" not in response.url.params:
-            # Release 0.9.0 records the delete of a missing key, but earlier releases don't.
             error.effect = "unknown"
     if isinstance(key := payload.get("key"), str):
         error.key = key
@@ -254,11 +248,6 @@ def _known_error(
     if _is_unconfirmed(response, payload):
         text = message or "The write is stored, but too few nodes confirmed it in time."
         return Unconfirmed(text, copies=payload["copies"])
-    # Release 0.2 rejects `copies` in a request body. It ignores `copies` in a query string, which
-    # `require_copies` detects.
-    if older_nodes.rejects_field(status, message, "copies"):
-        error = Unsupported("The node is too old to support `copies`, so nothing was written.")
-        return with_hint(error, UPGRADE)
     return _error_by_status(response, payload)
 
 
@@ -322,7 +311,7 @@ def _throttled(response: httpx.Response, *, is_overloaded: bool) -> Unavailable:
 
 def _with_doubt(response: httpx.Response, message: str) -> str:
     """Return the message of an error, extended if it doesn't say that the outcome is unknown."""
-    if older_nodes.may_still_happen(response.status_code, message):
+    if _may_still_happen(message):
         return message
     cause = as_sentence(message) if message else _status_line(response)
     return f"{cause} Despite this error, {describe_doubt(response.request)}."

@@ -68,7 +68,7 @@ class Client:
     - `host:port` for a single port, or `*` for every URL.
 
     **Logging.** The `gossipnode.client` logger warns about failures that make a stream reconnect,
-    and when a node of release 0.13.0 or earlier has changed a value, such as by rounding it.
+    and when a node of release 0.13.0 has changed a value, such as by rounding it.
 
     Args:
         url: The node's URL, which may include a path. For failover, pass up to 64 URLs as a list or
@@ -562,7 +562,7 @@ class Client:
         self._call(endpoints.forget(node_id))
 
     def members(
-        self, status: str | None = endpoints.DEFAULT_STATUS, *, tag: str | Iterable[str] | None = ()
+        self, status: str | None = None, *, tag: str | Iterable[str] | None = ()
     ) -> list[Member]:
         """List the members of the cluster, as one node sees them.
 

@@ -15,8 +15,7 @@ the watch has reported. See `watch_targets` for that case, and for the terms "di
 
 A frozen node doesn't close its connections. A watch with several URLs therefore asks for frequent
 heartbeats, and reconnects when they stop. If the node then doesn't send a `hello` event, the watch
-fails over. Older nodes don't send frequent heartbeats, so the watch reconnects to them repeatedly,
-receives `hello` and resumes the stream.
+fails over.
 """
 
 import logging
@@ -213,9 +212,8 @@ class Watcher(Generic[T]):
                         self._target.distrust(self.node)
                 elif event.kind == "hello":
                     self._on_hello(event.data)
-                    # With several URLs, treat `hello` as a heartbeat. Older releases don't send
-                    # frequent heartbeats, so an idle watch keeps reconnecting and sees only
-                    # `hello`.
+                    # With several URLs, treat `hello` as a heartbeat. If a gateway drops comments,
+                    # an idle watch keeps reconnecting and sees only `hello`.
                     is_silent = self._has_others
                 elif event.kind == "end" and event.data["reason"] == "lost":
                     # The node's event history may be incomplete, so don't resume from it. List the

@@ -52,6 +52,9 @@ SETTLE_TIME: Final = 30.0
 """How many seconds a node must keep returning outdated data before the watch concludes that the
 node has lost changes. A healthy node that is just lagging catches up much sooner.
 """
+_MEMBER_EVENTS: Final = (
+    "peer_joined,peer_suspected,peer_refuted,peer_left,peer_removed,peer_updated"
+)
 
 T = TypeVar("T")
 
@@ -301,9 +304,8 @@ class KeysTarget(WatchTarget[Change]):
     ) -> None:
         """With `current`, the existing values are reported first."""
         prefix = query_text("key" if exact else "prefix", prefix)
-        query = {"types": "data_set,data_deleted", "prefix": prefix}
-        # Send `prefix` even for an exact key, because older releases ignore the `key` parameter.
-        super().__init__(prefix, query | {"key": checked_key(prefix)} if exact else query)
+        query = {"key": checked_key(prefix)} if exact else {"prefix": prefix}
+        super().__init__(prefix, query | {"types": "data_set,data_deleted"})
         self._reports_new = current
         self._exact = exact
         self._known = SeenVersions(clock)
@@ -358,9 +360,7 @@ class MembersTarget(WatchTarget[Member]):
 
     def __init__(self, *, current: bool) -> None:
         """With `current`, the existing members are reported first."""
-        # Older nodes reject `peer_updated` in `types`. Request all types instead, and filter out
-        # key changes with a prefix that hardly any key has.
-        super().__init__("members", {"prefix": "\x7f"})
+        super().__init__("members", {"types": _MEMBER_EVENTS})
         self._reports_new = current
         self._known: dict[str, Member] = {}
         self._source: Hashable = None

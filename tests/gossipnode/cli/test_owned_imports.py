@@ -74,12 +74,12 @@ def test_dry_run_sends_no_writes_and_includes_keys_owned_by_target_node(strict, 
 
 @pytest.mark.full
 @pytest.mark.parametrize("admission", ["accept", "require"])
-def test_dry_run_gives_same_result_on_release_0_3_and_current_node(
+def test_dry_run_gives_same_result_on_release_0_13_and_current_node(
     strict, local, tmp_path, admission
 ):
     settings = strict.settings | {"GOSSIP_ADMISSION": admission}
     old, new = (NodeProcess(free_port(), tmp_path / name, settings=settings) for name in "ab")
-    earlier_releases.run_from(old, earlier_releases.checkout(tmp_path / "code", "0.3.0"))
+    earlier_releases.run_from(old, earlier_releases.checkout(tmp_path / "code", "0.13.0"))
     with old, new:
         for how in ([], ["--restore"]):
             asked = ("import", "-", "--dry-run", *how, "--url")

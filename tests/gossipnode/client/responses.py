@@ -5,6 +5,8 @@ from typing import Any
 
 import httpx
 
+from gossip.utils.http_errors import error_json
+
 URL = "http://node.example:3001/gossip/data/k"
 
 
@@ -15,9 +17,9 @@ def answer(status: int, body: object = None, method: str = "GET", **headers: str
     return httpx.Response(status, content=content, headers=headers, request=request)
 
 
-def refused(status: int, message: str, method: str = "GET") -> httpx.Response:
+def refused(status: int, message: str, method: str = "GET", reason: str = "") -> httpx.Response:
     """Return the JSON error response with which a node rejects a request."""
-    return answer(status, {"success": False, "message": message}, method)
+    return answer(status, error_json(status, message, reason), method)
 
 
 def state(first: str, **values: Any) -> httpx.Response:

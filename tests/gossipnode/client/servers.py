@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import NamedTuple
 
-HELLO = b'event: hello\ndata: {"resumed": false}\n\n'
+HELLO = b'event: hello\ndata: {"resumed": false, "now": 0}\n\n'
 ENTRY = {"value": 1, "version": 1, "timestamp": 1}
 
 

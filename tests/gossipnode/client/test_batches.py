@@ -1,4 +1,4 @@
-"""Batch writes, exports and merges, and the errors for endpoints that older nodes don't have."""
+"""Batch writes, exports and merges, and the errors for endpoints that a node doesn't have."""
 
 import json
 import random
@@ -111,8 +111,14 @@ def test_error_for_unsupported_endpoint_says_node_is_too_old() -> None:
     ):
         with pytest.raises(Unsupported, match="too old"):
             read(unknown)
-    with pytest.raises(BadRequest, match=r"proxy.*raise its limit.*too old.*upgrade"):
-        batch.parse_response(refused(413, "The body is too large", "POST"))
+
+
+def test_batch_rejected_as_too_large_blames_proxy_only_if_node_did_not_reject_it():
+    batch = batches.batch([Write("a", 1)])
+    with pytest.raises(BadRequest, match="Raise the proxy's limit"):
+        batch.parse_response(answer(413, b"<html>Too large", "POST"))
+    with pytest.raises(BadRequest, match=r"^The value is too large"):
+        batch.parse_response(refused(413, "The value is too large", "POST"))
 
 
 def test_truncated_or_html_export_response_raises() -> None:

@@ -1,6 +1,6 @@
 """Writes with the `copies` option, which wait until several nodes have stored the write.
 
-The tests use real nodes, and fake responses from older nodes and from proxies.
+The tests use real nodes, and fake responses from proxies.
 """
 
 import json
@@ -18,14 +18,13 @@ from gossipnode.client import (
     ClientError,
     Unavailable,
     Unconfirmed,
-    Unsupported,
     Write,
     batches,
     endpoints,
     in_batches,
 )
 from tests.gossipnode.client.both_clients import Connect
-from tests.gossipnode.client.responses import answer, refused
+from tests.gossipnode.client.responses import answer
 from tests.support.nodes.cluster import Cluster
 from tests.support.nodes.shared_node import url
 
@@ -106,17 +105,6 @@ def test_http_504_raises_different_errors_depending_on_whether_node_or_proxy_sen
         endpoints.delete("k", if_version=None).parse_response(answer(504, body, "DELETE"))
     if error is Unconfirmed:
         assert pickle.loads(pickle.dumps(raised.value)).copies == 2
-
-
-def test_client_raises_if_older_node_does_not_support_replica_count_option() -> None:
-    ignored = answer(200, {"success": True, "version": 7}, "DELETE")
-    for copies in (2, "all"):
-        with pytest.raises(Unconfirmed, match="too old to wait for more than one copy"):
-            endpoints.delete("k", if_version=None, copies=copies).parse_response(ignored)
-    assert endpoints.delete("k", if_version=None, copies=1).parse_response(ignored) == 7
-    unknown = refused(400, "Invalid request body: Object contains unknown field `copies`", "POST")
-    with pytest.raises(Unsupported, match="nothing was written"):
-        batches.batch([Write("k", 1)], 2).parse_response(unknown)
 
 
 def test_full_batch_stays_within_size_limit_with_copies_field() -> None:

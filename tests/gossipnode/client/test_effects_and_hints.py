@@ -28,7 +28,7 @@ from gossipnode.client import (
 )
 from gossipnode.client.failover import NodeSelector
 from gossipnode.client.retry import Attempts
-from tests.gossipnode.client.responses import answer, refused
+from tests.gossipnode.client.responses import answer
 from tests.support.network.ports import free_port
 from tests.support.nodes.shared_node import url
 
@@ -101,7 +101,6 @@ def test_unconfirmed_write_stays_applied_after_proxy_retry():
 @pytest.mark.parametrize(
     ("response", "effect"),
     [
-        (refused(404, "Key 'k' not found", "DELETE"), "unknown"),
         (answer(200, b"<html>Welcome", "DELETE"), "unknown"),
         (answer(200, {"success": True}, "DELETE"), "unknown"),
         (answer(413, b"<html>Too large", "DELETE"), "none"),

@@ -1,6 +1,6 @@
 """Tests message listeners and queries with fake responses.
 
-The fakes cover errors that a real node produces only under load, or if it runs an older release.
+The fakes cover errors that a real node produces only under load, or if it lacks an endpoint.
 """
 
 import json
@@ -14,13 +14,13 @@ from gossipnode.client.retry import Attempts
 from tests.gossipnode.client.responses import answer, event, refused
 from tests.gossipnode.client.virtual import Clock, respond
 
-HELLO = b"event: hello\ndata: {}\n\n"
+HELLO = event("hello", now=0)
 SLOW = b'event: end\ndata: {"reason":"slow","message":"Too slow"}\n\n'
 
 
 def test_send_is_retried_on_same_node_after_delay_if_its_queue_is_full() -> None:
     attempts = Attempts(NodeSelector(2), 2, 10.0, is_read=False)
-    body = {"success": False, "message": "The queue is full: nothing was sent, try again later"}
+    body = {"success": False, "message": "The queue is full", "reason": "overloaded"}
     with pytest.raises(Congested) as refusal:
         messages.send("t", 1, None).parse_response(
             answer(429, body, "POST", **{"Retry-After": "3"})
@@ -31,14 +31,10 @@ def test_send_is_retried_on_same_node_after_delay_if_its_queue_is_full() -> None
         attempts.retry_delay(refusal.value)
 
 
-def test_message_and_tag_calls_raise_unsupported_on_older_node() -> None:
+def test_message_and_tag_calls_raise_unsupported_if_node_lacks_endpoint() -> None:
     for call in (messages.send("t", 1, "id"), endpoints.untag("role"), endpoints.tags()):
         with pytest.raises(Unsupported):
             call.parse_response(refused(404, "Cannot POST /gossip/messages"))
-    with pytest.raises(Unsupported):
-        endpoints.members("active", "role").parse_response(
-            answer(200, {"success": True, "peers": [{}]})
-        )
 
 
 def test_listener_dropped_as_slow_reconnects_to_same_node_and_reports_gap() -> None:

@@ -1,4 +1,4 @@
-"""Tests a long-running client against real nodes: faults, restores and an earlier release."""
+"""Tests a long-running client against real nodes: faults, restores and release 0.13.0."""
 
 import asyncio
 import shutil
@@ -6,7 +6,6 @@ import sqlite3
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
-from functools import partial
 from itertools import count
 from pathlib import Path
 
@@ -240,8 +239,8 @@ print(sys.modules["gossipnode"].__file__)
 
 
 @pytest.mark.parametrize("old", ["client", "node"])
-def test_client_and_node_are_compatible_with_release_0_2(tmp_path: Path, old: str) -> None:
-    code = earlier_releases.checkout(tmp_path / "code", "0.2.0")
+def test_client_and_node_are_compatible_with_release_0_13(tmp_path: Path, old: str) -> None:
+    code = earlier_releases.checkout(tmp_path / "code", "0.13.0")
     node = NodeProcess(free_port(), tmp_path / "node")
     earlier_releases.run_from(node, code if old == "node" else None)
     source = code if old == "client" else ROOT
@@ -250,29 +249,3 @@ def test_client_and_node_are_compatible_with_release_0_2(tmp_path: Path, old: st
         urls = f"{url(node)},{url(node).replace('localhost', '127.0.0.1')}"
         ended = run_python("-c", PROGRAM, urls, cwd=source)
     assert Path(ended.stdout.strip()).is_relative_to(source)
-
-
-def test_listener_fails_back_to_restarted_node_of_release_0_2(tmp_path: Path) -> None:
-    code = earlier_releases.checkout(tmp_path / "code", "0.2.0")
-    cluster = Cluster(tmp_path, 2)
-    own, other = cluster
-    earlier_releases.run_from(own, code)
-    with cluster, Client(url(other)) as sender:
-        service = Service([url(own), url(other)], is_async=False)
-        numbers = iter(range(1_000_000))
-
-        def listens_at(node: NodeProcess) -> bool:
-            sender.send("s/count", next(numbers))
-            return service.via.rstrip("/") == url(node)
-
-        eventually(partial(listens_at, own))
-        own.stop()
-        eventually(partial(listens_at, other))
-        own.bring_up()
-        eventually(partial(listens_at, own))
-        sender.set(LAST, 1)
-        sender.send(LAST, next(numbers))
-        # Don't check for duplicate messages. Release 0.2 doesn't send the message positions that
-        # the client needs to detect them.
-        service.wait_for_end()
-        assert service.state == {LAST: 1}

@@ -15,7 +15,6 @@ from gossipnode.client import (
     Unavailable,
     UnexpectedAnswer,
 )
-from gossipnode.client.batches import Export
 from gossipnode.client.responses import describe_doubt, fields, require_caught_up
 from tests.gossipnode.client.responses import answer, refused
 
@@ -31,14 +30,14 @@ def test_successful_response_returns_json_fields() -> None:
         (refused(413, "The value is larger"), BadRequest),
         (refused(401, "Writing needs a token"), Refused),
         (refused(403, "Only this machine may write"), Refused),
-        (refused(404, "Key 'k' not found"), KeyMissing),
-        (refused(200, "Key 'k' not found"), KeyMissing),
+        (refused(404, "Key 'k' not found", reason="missing-key"), KeyMissing),
+        (refused(200, "Key 'k' not found", reason="missing-key"), KeyMissing),
         (refused(404, "Cannot GET /x/gossip/data/k"), UnexpectedAnswer),
         (refused(409, "'k' does not have the expected version"), ConditionFailed),
         (refused(412, "'k' does not have the expected version"), ConditionFailed),
         (refused(503, "The node is stopping"), Unavailable),
         (refused(503, "The write was refused (journal)", "POST"), Unavailable),
-        (refused(503, str(WriteUnanswered("no answer")), "POST"), AnswerLost),
+        (refused(503, str(WriteUnanswered("no answer")), "POST", "unanswered"), AnswerLost),
         (refused(500, "Internal error", "POST"), AnswerLost),
         (answer(502, b"<html>Bad gateway"), Unavailable),
         (answer(502, b"<html>Bad gateway", "POST"), AnswerLost),
@@ -93,14 +92,6 @@ def test_lagging_or_stopping_node_does_not_count_as_caught_up_with_cluster(
 ) -> None:
     with pytest.raises(Unavailable, match="has not caught up"):
         require_caught_up(readiness)
-
-
-@pytest.mark.parametrize("mark", ["provisional", "behind"])
-def test_export_with_stale_header_raises_unless_partial_export_is_allowed(mark: str) -> None:
-    marked = answer(200, b"", **{"Gossip-Stale": mark})
-    Export("", partial=True).check(marked)
-    with pytest.raises(Unavailable, match=mark):
-        Export("").check(marked)
 
 
 def test_lost_response_to_query_reports_that_message_may_have_been_sent() -> None:

@@ -1,12 +1,10 @@
 """Checks the types of arguments that httpx or `json` would misread, or reject with a vague error.
 
-The node validates the values. These checks are lenient on purpose, because callers rely on types
-that the annotations don't mention, such as a `UUID` as a prefix.
+The node validates the values.
 """
 
 import math
-from collections.abc import Iterable, Iterator, Mapping
-from collections.abc import Set as AbstractSet
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from datetime import timedelta
 from enum import Enum
@@ -16,39 +14,20 @@ from gossipnode.client.errors import BadRequest
 
 MAX_TIMEOUT: Final = 2_000_000.0
 """The longest timeout that sockets support on every platform, in seconds. It is about 23 days."""
-_NOT_TEXT: Final = (bool, bytes, bytearray, list, tuple, AbstractSet, Mapping, Iterator)
-"""The types for which `str()` doesn't return the text that the caller means."""
 
 T = TypeVar("T")
 
 
-def checked_text(name: str, given: object) -> str:
-    """Return the argument unchanged, or raise `BadRequest` if it isn't a string."""
-    if not isinstance(given, str):
-        raise _wrong_type(name, "a string", given)
-    return given
-
-
-def query_text(name: str, given: Any) -> str:
-    """Convert a prefix or a filter to text for a query string, or raise `BadRequest`.
+def checked_text(name: str, given: Any) -> str:
+    """Return the argument as a plain string, or raise `BadRequest` if it isn't a string.
 
     httpx would call `str()`, which turns a `(str, Enum)` member into its name and `b"a"` into
-    `"b'a'"`. The request would then match the wrong keys. `str()` is correct for other objects,
-    such as a `UUID` or a lazy string.
+    `"b'a'"`. The request would then match the wrong keys.
     """
     # Test the real type, because a lazy object passes `isinstance()` without being a string.
-    if issubclass(type(given), str):
-        return str.__str__(given)
-    # As in httpx, `None` and an empty list mean no text, and a list of one item means that item.
-    match given:
-        case None | []:
-            return ""
-        case [only]:
-            return query_text(name, only)
-    to_text: object = type(given).__str__
-    if isinstance(given, _NOT_TEXT) or to_text is Enum.__str__:
+    if not issubclass(type(given), str):
         raise _wrong_type(name, "a string", given)
-    return str(given)
+    return str.__str__(given)
 
 
 def tag_filters(tag: Any) -> list[str]:
@@ -56,12 +35,10 @@ def tag_filters(tag: Any) -> list[str]:
     # Reject a mapping, because iterating over it would use the tag names and drop the values.
     if isinstance(tag, Mapping):
         raise BadRequest('tag can\'t be a mapping. Pass a list of strings, such as ["role=web"].')
-    if not isinstance(tag or (), Iterable):
+    given = [tag] if isinstance(tag, str) else tag or ()
+    if not isinstance(given, Iterable):
         raise _wrong_type("tag", 'a string such as "name=value", or a list of such strings', tag)
-    # Look for a string method instead of the type, so that a lazy string or bytes isn't split into
-    # one filter for each character.
-    given = [tag] if hasattr(tag, "partition") else tag or ()
-    return [query_text("tag", each) for each in given]
+    return [checked_text("tag", each) for each in given]
 
 
 def json_number(name: str, given: T) -> T:
@@ -85,9 +62,6 @@ def as_float(name: str, given: Any) -> float:
 
 def checked_timeout(timeout: object) -> float:
     """Return a client's timeout in seconds, or raise `BadRequest`. `None` means no limit."""
-    if isinstance(timeout, tuple) and timeout:
-        # Accept the `(connect, read)` pair that the requests library uses. One limit covers both.
-        return max(map(checked_timeout, timeout))
     seconds = math.inf if timeout is None else as_float("timeout", timeout)
     if seconds <= 0:
         raise BadRequest(
@@ -97,18 +71,11 @@ def checked_timeout(timeout: object) -> float:
     return min(seconds, MAX_TIMEOUT)
 
 
-def allows_retry(retries: Any, used: int) -> bool:
-    """Return whether `retries` permits another retry after `used` of them.
-
-    `None` and negative numbers mean no limit, and a string such as `"2"` means its number. Other
-    types raise `BadRequest` here rather than in the client's constructor, because a client with an
-    invalid `retries` works until a request fails.
-    """
-    try:
-        limit = float(retries) if isinstance(retries, str) else retries
-        return bool(limit is None or limit < 0 or limit > used)
-    except (TypeError, ValueError, ArithmeticError):
-        raise _wrong_type("retries", "a whole number", retries) from None
+def checked_retries(retries: object) -> int:
+    """Return a client's number of retries, or raise `BadRequest`."""
+    if not isinstance(retries, int) or retries < 0:
+        raise _wrong_type("retries", "an integer of at least 0", retries)
+    return retries
 
 
 def _wrong_type(name: str, expected: str, given: object) -> BadRequest:

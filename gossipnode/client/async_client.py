@@ -11,7 +11,7 @@ import httpx
 
 from gossipnode.client import batches, endpoints, messages
 from gossipnode.client.address import options
-from gossipnode.client.arguments import as_float, checked_timeout
+from gossipnode.client.arguments import as_float, checked_retries, checked_timeout
 from gossipnode.client.connections import AsyncConnections
 from gossipnode.client.errors import ClientError
 from gossipnode.client.failover import INHERITED, NodeSelector, PerProcess, Probe
@@ -86,7 +86,7 @@ class AsyncClient:
         self._nodes = NodeSelector(len(nodes))
         self._urls = [str(node["base_url"]) for node in nodes]
         self._timeout = timeout
-        self._retries = retries
+        self._retries = checked_retries(retries)
         self._startup_timeout = startup_timeout
 
     async def get(self, key: str) -> Entry | None:

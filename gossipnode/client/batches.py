@@ -2,12 +2,11 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from pathlib import PurePath
 from typing import Any, Final, NamedTuple, TypeVar
 
 import httpx
 
-from gossipnode.client.arguments import json_number, query_text
+from gossipnode.client.arguments import checked_text, json_number
 from gossipnode.client.endpoints import (
     FIRST,
     Call,
@@ -143,7 +142,7 @@ def check(keys: Sequence[bytes]) -> Call[Checked]:
 
 def checked_prefix(prefix: str) -> str:
     """Return the prefix as text, or raise `BadRequest` if it is empty."""
-    if not (prefix and (text := query_text("prefix", prefix))):
+    if not (text := checked_text("prefix", prefix)):
         raise BadRequest("The prefix is empty, so it would delete every key. Use a longer prefix.")
     return text
 
@@ -163,7 +162,6 @@ class PrefixDeletion:
         self._unconfirmed: Unconfirmed | None = None
         self._copies = copies
         self._dry_run = dry_run
-        self._prefix: object = prefix
         self._listed: list[Write] = []
         self._next_page: Call[KeyPage] | None = page(checked_prefix(prefix))
         self.call: Call[Any] | None = self._next_page
@@ -192,8 +190,6 @@ class PrefixDeletion:
 
     def take(self, result: KeyPage | list[Change]) -> None:
         """Process the result of `call`, and set `call` to the next request."""
-        if isinstance(result, KeyPage) and isinstance(self._prefix, PurePath):
-            _check_inside(self._prefix, result)
         if not isinstance(result, KeyPage):
             self._note_deleted(sum(bool(change.version) for change in result))
         elif self._dry_run:
@@ -225,7 +221,7 @@ class Export:
         """Whether the caller has received a line. After that, the export can't fail over."""
         self.stale: str | None = None
         """The response's `Gossip-Stale` header, which says why the data may be out of date."""
-        prefix = query_text("prefix", prefix)
+        prefix = checked_text("prefix", prefix)
         self._query = {"prefix": prefix} | ({"partial": "true"} if partial else {})
         self._rest = self._last = b""
 
@@ -264,20 +260,6 @@ class Export:
         if self._rest or not self._last.startswith(b'{"entries":'):
             error = Unavailable("The export is incomplete, because the response ended early.")
             raise with_hint(error, "Check the node's log, and then run the export again.")
-
-
-def _check_inside(path: PurePath, listed: KeyPage) -> None:
-    """Raise `BadRequest` if a listed key is outside the folder that `path` names.
-
-    A path drops its trailing slash, so `Path("config/")` would also delete the key `configs`.
-    """
-    for entry in listed.entries():
-        if not f"{entry.key}/".startswith(f"{path}/"):
-            raise BadRequest(
-                f"The prefix {path!r} also matches {entry.key!r}, because pathlib removes trailing"
-                f" slashes. Pass a string instead, such as '{path}/'. Some keys under that prefix"
-                " may already have been deleted."
-            )
 
 
 def _measure(item: Write | bytes) -> tuple[str | None, int]:

@@ -11,7 +11,7 @@ from urllib.parse import quote
 
 import httpx
 
-from gossipnode.client.arguments import checked_text, json_number, query_text, tag_filters
+from gossipnode.client.arguments import checked_text, json_number, tag_filters
 from gossipnode.client.errors import BadRequest, KeyMissing, as_sentence
 from gossipnode.client.models import Absent, AtVersion, Change, Copies, Entry, Health, Member
 from gossipnode.client.responses import (
@@ -181,7 +181,7 @@ def page(
         next_page = None if is_last else page(prefix, changes[-1].key, limit, partial=partial)
         return KeyPage(changes, next_page, response.headers.get(STALE, ""))
 
-    prefix = query_text("prefix", prefix)
+    prefix = checked_text("prefix", prefix)
     query: dict[str, str | float] = {"prefix": prefix, "after": after, "limit": limit}
     return Call(read, "GET", "gossip/state", query, shows_absence=lambda _: not partial)
 
@@ -198,7 +198,7 @@ def members(status: str | None, tag: str | Iterable[str] | None = ()) -> Call[li
 
     if status is None:
         status = "active" if wanted else "all"
-    status = query_text("status", status)
+    status = checked_text("status", status)
     return Call(read, "GET", "gossip/peers", {"status": status, "tag": wanted})
 
 

@@ -15,8 +15,8 @@ class GuardedIterator(AsyncGenerator[T, None]):
     A cancellation finishes a generator. Without this wrapper, the next read would end the caller's
     loop as if there were no more items.
 
-    The wrapper reports the generator's class and attributes as its own, so `inspect.isasyncgen()`
-    returns True for it. httpx relies on that check to refuse to send a consumed body again.
+    The wrapper reports the generator's class as its own, so `inspect.isasyncgen()` returns True for
+    it. httpx relies on that check to refuse to send a consumed body again.
     """
 
     def __init__(self, items: AsyncGenerator[T, None]) -> None:
@@ -25,10 +25,6 @@ class GuardedIterator(AsyncGenerator[T, None]):
     @property  # type: ignore[misc] # The property is read-only.
     def __class__(self) -> type:
         return AsyncGeneratorType
-
-    def __getattr__(self, name: str) -> Any:
-        # `self._items` would call this method again if it isn't set yet, as during `copy.copy()`.
-        return getattr(object.__getattribute__(self, "_items"), name)
 
     async def asend(self, value: None) -> T:
         # Import asyncio here, so that programs that use only `Client` start faster.

@@ -24,7 +24,7 @@ from typing import Any, Final, Generic, TypeVar
 import httpx
 
 from gossipnode.client import messages
-from gossipnode.client.arguments import query_text
+from gossipnode.client.arguments import checked_text
 from gossipnode.client.endpoints import FIRST
 from gossipnode.client.errors import (
     AnswerLost,
@@ -122,7 +122,7 @@ class Subscriber(MessageReader[Message | Gap]):
         super().__init__(
             Attempts(nodes, retries, timeout, is_read=True, startup=startup, max_wait=None)
         )
-        self._prefix = query_text("prefix", prefix)
+        self._prefix = checked_text("prefix", prefix)
         self._urls = urls
         self._retries = retries
         self._timeout = timeout

@@ -23,7 +23,7 @@ from typing import Any, Final, Self
 
 import httpx
 
-from gossipnode.client.arguments import allows_retry, as_float
+from gossipnode.client.arguments import as_float
 from gossipnode.client.endpoints import Call
 from gossipnode.client.errors import (
     AnswerLost,
@@ -238,7 +238,7 @@ class Attempts:
         may_repeat = self._is_read or any(
             isinstance(each, Unreachable) or retry_after(each) is not None for each in errors
         )
-        if not (may_repeat and allows_retry(self._retries, self._rounds)):
+        if not (may_repeat and self._rounds < self._retries):
             if self._startup is None:
                 raise combine_errors(errors)
             return self._startup.retry_delay(combine_errors(errors))
@@ -297,7 +297,7 @@ class Attempts:
 
         Failing over would spread the overload, and could deliver messages out of order.
         """
-        if not allows_retry(self._retries, self._rounds):
+        if self._rounds >= self._retries:
             raise refusal
         self._rounds += 1
         self._only, self._count, self._errors = self._node, 1, {}

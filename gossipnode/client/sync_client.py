@@ -11,7 +11,7 @@ import httpx
 
 from gossipnode.client import batches, endpoints, messages
 from gossipnode.client.address import options
-from gossipnode.client.arguments import as_float, checked_timeout
+from gossipnode.client.arguments import as_float, checked_retries, checked_timeout
 from gossipnode.client.connections import Connections
 from gossipnode.client.errors import ClientError
 from gossipnode.client.failover import INHERITED, NodeSelector, PerProcess, Probe
@@ -88,8 +88,8 @@ class Client:
             node that hasn't started yet.
 
     Raises:
-        BadRequest: If a URL, the token, the timeout or the proxy configuration is invalid. The
-            client doesn't connect until you call a method.
+        BadRequest: If a URL, the token, `timeout`, `retries` or the proxy configuration is invalid.
+            The client doesn't connect until you call a method.
 
     Examples:
         >>> from gossipnode.client import Client
@@ -117,7 +117,7 @@ class Client:
         self._nodes = NodeSelector(len(nodes))
         self._urls = [str(node["base_url"]) for node in nodes]
         self._timeout = timeout
-        self._retries = retries
+        self._retries = checked_retries(retries)
         self._startup_timeout = startup_timeout
 
     def get(self, key: str) -> Entry | None:

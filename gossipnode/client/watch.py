@@ -26,7 +26,7 @@ from typing import Any, Final, Generic, TypeVar
 
 import httpx
 
-from gossipnode.client.arguments import allows_retry, as_float
+from gossipnode.client.arguments import as_float
 from gossipnode.client.endpoints import Call
 from gossipnode.client.errors import ClientError, Unavailable, WaitTimeout, as_sentence, with_hint
 from gossipnode.client.failover import NodeSelector, Probe
@@ -343,7 +343,7 @@ class Watcher(Generic[T]):
             _log.warning("%s Trying %s.", as_sentence(error), target)
         if into_round:
             return 0.0
-        if self._keeps_trying or allows_retry(self._retries, rounds - 1):
+        if self._keeps_trying or rounds <= self._retries:
             return backoff(rounds)
         return self._startup.retry_delay(combine_errors(self._errors))
 

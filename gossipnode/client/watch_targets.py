@@ -32,7 +32,7 @@ from collections.abc import Callable, Hashable, Iterator
 from dataclasses import replace
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
-from gossipnode.client.arguments import query_text
+from gossipnode.client.arguments import checked_text
 from gossipnode.client.endpoints import (
     PAGE,
     Call,
@@ -303,7 +303,7 @@ class KeysTarget(WatchTarget[Change]):
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """With `current`, the existing values are reported first."""
-        prefix = query_text("key" if exact else "prefix", prefix)
+        prefix = checked_text("key" if exact else "prefix", prefix)
         query = {"key": checked_key(prefix)} if exact else {"prefix": prefix}
         super().__init__(prefix, query | {"types": "data_set,data_deleted"})
         self._reports_new = current

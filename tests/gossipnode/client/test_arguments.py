@@ -11,7 +11,7 @@ from uuid import UUID
 import pytest
 from django.utils.functional import SimpleLazyObject, lazystr
 
-from gossipnode.client import BadRequest, Client, Unreachable, Write
+from gossipnode.client import BadRequest, Client, Write
 from tests.support.nodes.shared_node import url
 
 pytestmark = pytest.mark.slow
@@ -32,33 +32,28 @@ def unreachable():
         yield f"http://127.0.0.1:{reserved.getsockname()[1]}"
 
 
-@pytest.mark.parametrize("convert", [string_enum, UUID, PurePosixPath, lazystr])
-def test_prefix_is_used_as_text(client, convert):
-    prefix, entry = convert(ID), client.set(f"{ID}/a", 1)
+def test_string_enum_as_prefix_is_used_as_text(client):
+    prefix, entry = string_enum(ID), client.set(f"{ID}/a", 1)
     assert list(client.entries(prefix)) == [entry]
     assert next(client.watch(prefix, current=True)).entry == entry
     assert f"{ID}/a".encode() in b"".join(client.export(prefix))
     assert client.delete_prefix(prefix) == 1
 
 
-@pytest.mark.parametrize("convert", [string_enum, lazystr])
-def test_member_filters_are_used_as_text(client, convert):
+def test_string_enums_as_member_filters_are_used_as_text(client):
     client.tag("role", "web")
-    [member] = client.members(convert("active"), tag=convert("role=web"))
+    [member] = client.members(string_enum("active"), tag=string_enum("role=web"))
     assert member.tags["role"] == "web"
 
 
-@pytest.mark.parametrize("prefix", [b"a", {"a"}, Enum("Kind", {"A": "a"}).A, [""]], ids=repr)
+@pytest.mark.parametrize(
+    "prefix",
+    [b"a", ["a"], None, Enum("Kind", {"A": "a"}).A, UUID(ID), PurePosixPath("a/"), lazystr("a")],
+    ids=repr,
+)
 def test_prefix_that_is_not_text_is_rejected(client, prefix):
-    with pytest.raises(BadRequest, match="prefix"):
+    with pytest.raises(BadRequest, match="prefix must be a string"):
         client.delete_prefix(prefix)
-
-
-def test_path_as_prefix_does_not_delete_keys_outside_folder(client):
-    kept = client.set("folders", 1)
-    with pytest.raises(BadRequest, match="also matches 'folders'"):
-        client.delete_prefix(PurePosixPath("folder/"))
-    assert client.get("folders") == kept
 
 
 MISTAKES = [
@@ -88,7 +83,7 @@ def test_error_names_argument_of_wrong_type(client, name, call):
         call(client)
 
 
-@pytest.mark.parametrize("timeout", [0, -1, math.nan, "5", MINUTE], ids=repr)
+@pytest.mark.parametrize("timeout", [0, -1, math.nan, "5", MINUTE, (1, 5)], ids=repr)
 def test_invalid_timeout_is_rejected(unreachable, timeout):
     with pytest.raises(BadRequest, match=r"^timeout "):
         Client(unreachable, timeout=timeout)
@@ -104,9 +99,6 @@ def test_invalid_startup_timeout_is_rejected(connect, node):
     [
         {"timeout": None},
         {"timeout": math.inf},
-        {"retries": -1},
-        {"retries": None},
-        {"retries": "2"},
         {"startup_timeout": SimpleLazyObject(lambda: 1)},
     ],
     ids=",".join,
@@ -123,15 +115,7 @@ def test_numbers_in_query_string_may_be_text(client):
     assert client.get("versioned") is None
 
 
-@pytest.mark.parametrize("retries", ["1", 0.5])
-def test_retries_that_are_not_integers_run_out(connect, unreachable, retries):
-    client = connect(unreachable, retries=retries)
-    with pytest.raises(Unreachable):
-        next(client.watch())
-    with pytest.raises(Unreachable):
-        client.get("k")
-
-
-def test_invalid_retries_are_reported_when_request_fails(connect, unreachable):
-    with pytest.raises(BadRequest, match="retries must be a whole number"):
-        connect(unreachable, retries="many").get("k")
+@pytest.mark.parametrize("retries", [-1, None, "2", 0.5])
+def test_invalid_retries_are_rejected(unreachable, retries):
+    with pytest.raises(BadRequest, match="retries must be an integer of at least 0"):
+        Client(unreachable, retries=retries)

@@ -66,9 +66,7 @@ async def test_inspect_recognizes_iterator_as_async_generator(node, method):
     async with AsyncClient(url(node)) as client:
         items = getattr(client, method)()
         assert inspect.isasyncgen(items)
-        assert items.ag_frame is not None
         await items.aclose()
-        assert items.ag_frame is None
 
 
 async def test_httpx_refuses_to_send_consumed_export_again(node):

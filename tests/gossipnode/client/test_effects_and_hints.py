@@ -3,7 +3,6 @@
 import os
 import pickle
 import traceback
-from pathlib import PurePosixPath
 
 import httpx
 import pytest
@@ -12,6 +11,7 @@ from gossip.utils.http_errors import HINTS, error_json
 from gossipnode.client import (
     AnswerLost,
     BadRequest,
+    Change,
     ClientError,
     ConditionFailed,
     Congested,
@@ -21,7 +21,6 @@ from gossipnode.client import (
     Unconfirmed,
     UnexpectedAnswer,
     Unreachable,
-    Write,
     batches,
     endpoints,
     messages,
@@ -153,15 +152,15 @@ def test_hint_of_node_is_in_traceback_and_survives_pickling(connect, node):
 @pytest.mark.slow
 def test_delete_prefix_has_unknown_effect_only_after_deleting_some_keys(connect, node):
     client = connect(url(node))
-    client.batch(Write(f"partly/{number}", 1) for number in range(batches.MAX_KEYS))
-    client.set("partlyx", 1)
+    client.set("partly/a", 1)
     with pytest.raises(Unavailable) as untouched:
         client.delete_prefix("partly/", copies=9)
-    # The path also matches `partlyx`, which the client notices after the first batch.
-    with pytest.raises(BadRequest) as interrupted:
-        client.delete_prefix(PurePosixPath("partly"))
+    deletion = batches.PrefixDeletion("partly/", None)
+    deletion.take(endpoints.KeyPage((Change("partly/a", 1, 1),), None))
+    deletion.take([Change("partly/a", version=2, deleted=True)])
+    with pytest.raises(Unreachable) as interrupted, deletion.step():
+        raise Unreachable("Down")
     assert (untouched.value.effect, interrupted.value.effect) == ("none", "unknown")
-    assert [entry.key for entry in client.entries("partly")] == ["partlyx"]
 
 
 def test_https_url_of_plain_node_suggests_http(connect, node):

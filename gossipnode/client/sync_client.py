@@ -1,21 +1,19 @@
 """The synchronous client."""
 
 import os
-import ssl
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
-from types import TracebackType
 from typing import Any, Self, TypeVar
 
 import httpx
 
 from gossipnode.client import batches, endpoints, messages
-from gossipnode.client.address import options
-from gossipnode.client.arguments import as_float, checked_retries, checked_timeout
+from gossipnode.client.arguments import as_float
+from gossipnode.client.base_client import BaseClient
 from gossipnode.client.connections import Connections
 from gossipnode.client.errors import ClientError
-from gossipnode.client.failover import INHERITED, NodeSelector, PerProcess, Probe
-from gossipnode.client.listen import DEFAULT_WAIT, MessageReader, QueryStream, Subscriber
+from gossipnode.client.failover import INHERITED, NodeSelector, Probe
+from gossipnode.client.listen import DEFAULT_WAIT, MessageReader, QueryStream
 from gossipnode.client.models import (
     Change,
     Condition,
@@ -28,17 +26,17 @@ from gossipnode.client.models import (
     Write,
 )
 from gossipnode.client.responses import require_caught_up
-from gossipnode.client.retry import FAILURES, RETRIES, TIMEOUT, Attempts
+from gossipnode.client.retry import FAILURES, Attempts
 from gossipnode.client.sse import Stream
 from gossipnode.client.transport_errors import to_client_error
 from gossipnode.client.watch import Watcher, check_stream
-from gossipnode.client.watch_targets import KeysTarget, MembersTarget, WatchTarget
+from gossipnode.client.watch_targets import KeysTarget, MembersTarget
 from gossipnode.client.wrong_with import WrongWith
 
 T = TypeVar("T")
 
 
-class Client:
+class Client(BaseClient[Connections]):
     """A synchronous client for the HTTP API of a node, or of several nodes with failover.
 
     The client doesn't need Django settings. You can share it between threads, and continue to use
@@ -101,24 +99,7 @@ class Client:
         The examples for the methods assume that `node` is an open `Client`.
     """
 
-    def __init__(
-        self,
-        url: str | Sequence[str] | None = None,
-        token: str | None = None,
-        *,
-        timeout: float = TIMEOUT,
-        retries: int = RETRIES,
-        tls: ssl.SSLContext | None = None,
-        startup_timeout: float = 0.0,
-    ) -> None:
-        timeout = checked_timeout(timeout)
-        nodes = options(url, token, timeout, tls)
-        self._connections = PerProcess(lambda: Connections(nodes))
-        self._nodes = NodeSelector(len(nodes))
-        self._urls = [str(node["base_url"]) for node in nodes]
-        self._timeout = timeout
-        self._retries = checked_retries(retries)
-        self._startup_timeout = startup_timeout
+    _connections_class = Connections
 
     def get(self, key: str) -> Entry | None:
         """Return a key's value together with its version and expiry time.
@@ -783,10 +764,7 @@ class Client:
             ...             break
             cache/flush home
         """
-        subscriber = Subscriber(
-            prefix, self._urls, self._retries, self._timeout, startup_timeout=self._startup_timeout
-        )
-        items = self._until_closed(self._read_messages(subscriber), must_open=True)
+        items = self._until_closed(self._read_messages(self._subscriber(prefix)), must_open=True)
         return Stream.open(items)
 
     def reply(self, message: Message, value: object) -> None:
@@ -1072,12 +1050,7 @@ class Client:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        traceback: TracebackType | None,
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         self.close()
 
     def _call(self, call: endpoints.Call[T], attempts: Attempts | None = None) -> T:
@@ -1166,16 +1139,6 @@ class Client:
             if reader.ends_on_close:
                 self._connections.get().check_open()
             self._connections.get().sleep(reader.retry_delay(failure))
-
-    def _watcher(self, target: WatchTarget[T], **options: Any) -> Watcher[T]:
-        self._connections.get().check_open()
-        return Watcher(
-            target,
-            self._nodes,
-            retries=self._retries,
-            startup_timeout=self._startup_timeout,
-            **options,
-        )
 
     def _read_changes(self, watcher: Watcher[T]) -> Generator[T, None, None]:
         while True:

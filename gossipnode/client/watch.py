@@ -209,7 +209,7 @@ class Watcher(Generic[T]):
                 if event.kind == COMMENT:
                     self.nodes.note(self.node, event.data["mark"])
                     if event.data["mark"]:
-                        self._target.distrust(self.node)
+                        self._target.versions.distrust(self.node)
                 elif event.kind == "hello":
                     self._on_hello(event.data)
                     # With several URLs, treat `hello` as a heartbeat. If a gateway drops comments,
@@ -237,7 +237,7 @@ class Watcher(Generic[T]):
         if self.to_read is not None:
             return
         if self._reading_node == self.node:
-            is_small, is_disputed = self._target.is_small, self._target.is_disputed
+            is_small, is_disputed = self._target.is_small, self._target.versions.is_disputed
             interval = DISPUTED_POLL_INTERVAL if is_disputed else POLL_INTERVAL
             self._next_reading = self._clock() + (interval if is_small else 2 * POLL_INTERVAL)
             self._wants_heartbeats = self._has_others or is_disputed
@@ -247,7 +247,7 @@ class Watcher(Generic[T]):
             if not self._complete:
                 self._witnesses, self._next_witnesses = [], self._clock() + POLL_INTERVAL
             elif self._clock() >= self._next_witnesses:
-                self._witnesses = self._target.witnesses()
+                self._witnesses = self._target.versions.witnesses()
                 self._next_witnesses = self._clock() + POLL_INTERVAL
         self._complete, self._failed, self._reading_node = True, 0, self.node
         on_synced, self._on_synced = self._on_synced, None
@@ -286,7 +286,7 @@ class Watcher(Generic[T]):
         if self._reading_node != self.node and self.to_read is not None:
             # The failed request was listing another node's keys for comparison. The node that
             # serves the event stream hasn't failed, so reconnect to it.
-            self._target.distrust(self._reading_node)
+            self._target.versions.distrust(self._reading_node)
             self._target.to_read = None
             return 0.0
         if self._has_hello and error is None:
@@ -328,7 +328,7 @@ class Watcher(Generic[T]):
 
         Raises `ClientError` if the watch should give up.
         """
-        self._target.distrust(self.node)
+        self._target.versions.distrust(self.node)
         self.nodes.note_failure(self.node, retry_after=retry_after(error))
         self._throttles.note(self.node, error)
         if self._has_others:
@@ -354,7 +354,9 @@ class Watcher(Generic[T]):
         self._has_started = self._has_hello = True
         # Treat a replaced or restarted node as a new source, because it may lag even though its URL
         # is the same.
-        self._target.connect(self.node, (self.node, hello.get("nodeId"), hello.get("startedAt")))
+        self._target.versions.connect(
+            self.node, (self.node, hello.get("nodeId"), hello.get("startedAt"))
+        )
         if hello["resumed"]:
             self._failed = 0
         else:
@@ -369,7 +371,7 @@ class Watcher(Generic[T]):
         may_poll = is_silent and self._target.is_small and (is_time or not self._has_heartbeats)
         if self._witnesses:
             self._begin_reading(self._witnesses.pop())
-        elif may_poll or (is_time and self._target.is_disputed):
+        elif may_poll or (is_time and self._target.versions.is_disputed):
             self._begin_reading(self.node)
 
     def _begin_reading(self, node: int) -> None:

@@ -83,7 +83,8 @@ class SeenVersions:
         """
         self._node = 0
         """The node that the event stream is connected to."""
-        self._source: Hashable = None
+        self.source: Hashable = None
+        """Identifies the current run of the connected node."""
         self._disputes: dict[int, dict[str, float]] = {}
         """For each node and key, when the watch first found the key outdated or missing there."""
         self._unmarked_since: dict[int, float] = {}
@@ -113,8 +114,8 @@ class SeenVersions:
 
         `source` identifies one run of the node, so it changes when the node restarts.
         """
-        if source != self._source:
-            self._node, self._source = node, source
+        if source != self.source:
+            self._node, self.source = node, source
             self._disputes.clear()
 
     def distrust(self, node: int) -> None:
@@ -135,7 +136,7 @@ class SeenVersions:
         # The watch's first listing may already include writes whose events the same node hasn't
         # delivered yet. If the listed key wasn't reported to the caller, report its event even if
         # the listing had a newer version.
-        is_early = was_unreported and self._unreported[change.key] == self._source
+        is_early = was_unreported and self._unreported[change.key] == self.source
         if self._is_outdated(change) and not is_early:
             if change.key in self._values or not change.deleted:
                 self._dispute(self._node, change.key)
@@ -171,7 +172,7 @@ class SeenVersions:
             self._reverted += 1
         is_new = self._record(change)
         if is_new and not had_value and not reports_new:
-            self._unreported[key] = self._source
+            self._unreported[key] = self.source
         return is_new and (had_value or (reports_new and not change.deleted))
 
     def finish_reading(self) -> list[Change]:
@@ -250,33 +251,18 @@ class SeenVersions:
 class WatchTarget(ABC, Generic[T]):
     """Decides what to report from a node's events and from listings of its current data."""
 
-    def __init__(self, name: str, query: dict[str, str]) -> None:
+    def __init__(
+        self, name: str, query: dict[str, str], clock: Callable[[], float] = time.monotonic
+    ) -> None:
         self.name = name
+        self.versions = SeenVersions(clock)
+        """The versions of the watched keys. A watch of members uses only its `source`."""
         self.query = query
         """The query parameters that filter the event stream."""
         self.to_read: Call[Any] | None = None
         """The request to send before processing more of the stream, if any."""
         self.is_small = True
         """Whether the last listing of the watched keys or members needed only one request."""
-
-    @property
-    def is_disputed(self) -> bool:
-        """Whether the connected node returns older data than the watch has already reported."""
-        return False
-
-    def witnesses(self) -> list[int]:
-        """Return the other nodes that have served newer data than the connected node has."""
-        return []
-
-    def distrust(self, node: int) -> None:
-        """Record that a node has failed or sent a stale response."""
-
-    @abstractmethod
-    def connect(self, node: int, source: Hashable) -> None:
-        """Record that the event stream is now connected to `node`.
-
-        `source` identifies one run of the node, so it changes when the node restarts.
-        """
 
     @abstractmethod
     def begin_reading(self, node: int) -> None:
@@ -305,51 +291,36 @@ class KeysTarget(WatchTarget[Change]):
         """With `current`, the existing values are reported first."""
         prefix = checked_text("key" if exact else "prefix", prefix)
         query = {"key": checked_key(prefix)} if exact else {"prefix": prefix}
-        super().__init__(prefix, query | {"types": "data_set,data_deleted"})
+        super().__init__(prefix, query | {"types": "data_set,data_deleted"}, clock)
         self._reports_new = current
         self._exact = exact
-        self._known = SeenVersions(clock)
         self._reading_node = 0
 
-    @property
-    def is_disputed(self) -> bool:
-        return self._known.is_disputed
-
-    def witnesses(self) -> list[int]:
-        return self._known.witnesses()
-
-    def distrust(self, node: int) -> None:
-        self._known.distrust(node)
-
-    def connect(self, node: int, source: Hashable) -> None:
-        self._known.connect(node, source)
-
     def begin_reading(self, node: int) -> None:
-        self._known.begin_reading(node)
+        self.versions.begin_reading(node)
         self._reading_node, self.is_small = node, True
         self.to_read = page(self.name, limit=1 if self._exact else PAGE, partial=True)
 
     def take(self, read: KeyPage) -> Iterator[Change]:
-        (self._known.distrust if read.stale else self._known.trust)(self._reading_node)
+        (self.versions.distrust if read.stale else self.versions.trust)(self._reading_node)
         for each in read.changes:
-            if self._matches(each.key) and self._known.read(each, reports_new=self._reports_new):
+            # For an exact key that doesn't exist, the listing can have a longer key instead.
+            is_watched = each.key == self.name or not self._exact
+            if is_watched and self.versions.read(each, reports_new=self._reports_new):
                 yield each
         self.to_read = None if self._exact else read.next
         if self.to_read is not None:
             self.is_small = False
         else:
-            yield from self._known.finish_reading()
+            yield from self.versions.finish_reading()
             # The first listing is complete, so report any new key that a later listing finds.
             self._reports_new = True
 
     def on_event(self, event: ServerSentEvent) -> Change | None:
-        if event.kind not in {"data_set", "data_deleted"} or not self._matches(event.data["key"]):
+        if event.kind not in {"data_set", "data_deleted"}:
             return None
         found = change(event.data["key"], event.data)
-        return found if self._known.on_event(found) else None
-
-    def _matches(self, key: str) -> bool:
-        return key == self.name or not self._exact
+        return found if self.versions.on_event(found) else None
 
 
 class MembersTarget(WatchTarget[Member]):
@@ -363,11 +334,7 @@ class MembersTarget(WatchTarget[Member]):
         super().__init__("members", {"types": _MEMBER_EVENTS})
         self._reports_new = current
         self._known: dict[str, Member] = {}
-        self._source: Hashable = None
         self._last_source: Hashable = None
-
-    def connect(self, node: int, source: Hashable) -> None:  # noqa: ARG002
-        self._source = source
 
     def begin_reading(self, node: int) -> None:  # noqa: ARG002
         self.to_read = roster()
@@ -382,10 +349,10 @@ class MembersTarget(WatchTarget[Member]):
                 yield member
         # After a failover, the new node may not know every member yet. Don't report removals until
         # we list that node's members for the second time.
-        if self._source == self._last_source and not read.stale:
+        if self.versions.source == self._last_source and not read.stale:
             for node_id in sorted(self._known.keys() - {each.node_id for each in read.members}):
                 yield replace(self._known.pop(node_id), status="removed")
-        self.to_read, self._reports_new, self._last_source = None, True, self._source
+        self.to_read, self._reports_new, self._last_source = None, True, self.versions.source
 
     def on_event(self, event: ServerSentEvent) -> None:
         if event.kind.startswith("peer_"):

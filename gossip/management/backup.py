@@ -21,9 +21,12 @@ from gossip.conf.secret import FILE_NAME as SECRET_FILE
 from gossip.core.errors import ConfigurationError
 from gossip.management.archiving import missing_keys
 from gossip.management.terminating import exit_at_sigterm
+from gossip.stores.damage import named
 from gossip.stores.files import sync_path
 from gossip.stores.integrity import RowDamaged, entry_from_row, key_of
 from gossip.stores.location import KEY_FILE, SQLITE_FILE
+from gossip.stores.row_scan import lenient
+from gossip.stores.rows import ENTRY_COLUMNS
 from gossip.stores.sqlite import uri_to_read
 
 _OTHER_FILES: Final = (KEY_FILE, SECRET_FILE)
@@ -166,11 +169,6 @@ def _damage(copy: Path) -> str | None:
 
     The database may be in any stored format.
     """
-    # Import these lazily, because they load our models, which need Django to be set up first.
-    from gossip.stores.damage import named
-    from gossip.stores.row_scan import lenient
-    from gossip.stores.rows import ENTRY_COLUMNS
-
     # Select NULL as the signature, because the oldest stored format has no such column.
     query = f"SELECT {', '.join(ENTRY_COLUMNS)}, NULL FROM gossip_entry"  # noqa: S608
     keys = []

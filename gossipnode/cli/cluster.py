@@ -57,9 +57,7 @@ def members(
     The node that the command connects to is listed first.
     """
     with node(url, token) as client:
-        found = client.members(
-            status or (StatusChoice.ACTIVE if tags else StatusChoice.ALL), tag=tags or ()
-        )
+        found = client.members(status, tag=tags)
     if tags and not found:
         raise Failure(
             f"No member has the tag {' and '.join(tags)}. To see the tags of all members, run"

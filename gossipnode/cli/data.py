@@ -4,6 +4,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias
 
 import typer
 
+from gossip.formats import keys
 from gossip.utils.escaping import in_line
 from gossip.utils.prefixes import warn_of_star
 from gossipnode.cli.connection import node, read_entry
@@ -158,15 +159,15 @@ def _delete_prefix(client: "Client", prefix: str, copies: "Copies | None") -> No
                 with deletion.step():
                     deletion.take(client._call(deletion.call))  # noqa: SLF001
                 if deletion.count:
-                    show_progress(f"deleted {_keys(deletion.count)}")
+                    show_progress(f"deleted {keys.counted(deletion.count)}")
     except Unconfirmed:
-        print_stderr(f"deleted {_keys(deletion.count)}, but too few nodes confirmed it")
+        print_stderr(f"deleted {keys.counted(deletion.count)}, but too few nodes confirmed it")
         raise
     except (ClientError, KeyboardInterrupt):
         if deletion.count:
-            print_stderr(f"Stopped after deleting {_keys(deletion.count)}. {_RUN_AGAIN}")
+            print_stderr(f"Stopped after deleting {keys.counted(deletion.count)}. {_RUN_AGAIN}")
         raise
-    print_stderr(f"deleted {_keys(deletion.count)}")
+    print_stderr(f"deleted {keys.counted(deletion.count)}")
 
 
 def _list_deletes(client: "Client", prefix: str) -> None:
@@ -176,11 +177,7 @@ def _list_deletes(client: "Client", prefix: str) -> None:
     for entry in client.entries(checked_prefix(prefix)):
         print_line(in_line(entry.key))
         count += 1
-    print_stderr(f"would delete {_keys(count)}")
-
-
-def _keys(count: int) -> str:
-    return "1 key" if count == 1 else f"{count:,} keys"
+    print_stderr(f"would delete {keys.counted(count)}")
 
 
 def list_entries(

@@ -9,8 +9,6 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from gossip.conf.cluster_key import new_key, write_key
 from gossip.core.errors import GossipError
-from gossip.management.archiving import export_state, import_state
-from gossip.management.backup import back_up, left_out
 from gossip.management.cluster_keys import holders
 from gossip.management.tokens import new_token, token_name
 from gossip.management.transfer.options import (
@@ -92,6 +90,10 @@ class Command(BaseCommand):
 
     def handle(self, *_args: Any, verb: str, file: str = STDIO, **options: Any) -> None:
         """Run the subcommand. A `GossipError` or `OSError` is raised as a `CommandError`."""
+        # These modules load our models, and `gossipnode` loads this command before it sets up Django.
+        from gossip.management.archiving import export_state, import_state
+        from gossip.management.backup import back_up, left_out
+
         warn_of_star(options.get("prefix"), self._print_stderr)
         try:
             match verb:

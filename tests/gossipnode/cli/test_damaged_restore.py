@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipnode.cli.transfer import FEW
+from gossipnode.cli.import_checks import FEW
 from gossipnode.client import Client, Write
 from tests.support.clients.cli_process import Script
 from tests.support.network.ports import free_port

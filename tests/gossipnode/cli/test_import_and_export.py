@@ -14,8 +14,8 @@ import pytest
 
 from gossipnode.cli.django_commands import BY_URL, DJANGO_COMMANDS
 from gossipnode.cli.exit_codes import ExitCode
+from gossipnode.cli.import_checks import FEW
 from gossipnode.cli.main import main
-from gossipnode.cli.transfer import FEW
 from gossipnode.client import BadRequest, Client
 from tests.support.clients.cli_process import Ended, Script
 from tests.support.network.ports import free_port

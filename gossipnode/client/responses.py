@@ -246,8 +246,7 @@ def _known_error(
     if status == 429:
         return _throttled(response, is_overloaded=reason == "overloaded")
     if _is_unconfirmed(response, payload):
-        text = message or "The write is stored, but too few nodes confirmed it in time."
-        return Unconfirmed(text, copies=payload["copies"])
+        return Unconfirmed(message, copies=payload["copies"])
     return _error_by_status(response, payload)
 
 

@@ -90,19 +90,23 @@ class Command(BaseCommand):
 
     def handle(self, *_args: Any, verb: str, file: str = STDIO, **options: Any) -> None:
         """Run the subcommand. A `GossipError` or `OSError` is raised as a `CommandError`."""
-        # These modules load our models, and `gossipnode` loads this command before it sets up Django.
-        from gossip.management.archiving import export_state, import_state
-        from gossip.management.backup import back_up, left_out
-
         warn_of_star(options.get("prefix"), self._print_stderr)
         try:
+            # `backup` and `archiving` load our models. Import them only when needed, because
+            # `gossipnode` loads this module before it sets up Django.
             match verb:
                 case "backup":
+                    from gossip.management.backup import back_up, left_out
+
                     self._print_stderr(f"{left_out()}\n{back_up(file)}")
                 case "export":
+                    from gossip.management.archiving import export_state
+
                     self._print_database()
                     self._print_stderr(export_state(file, options["prefix"]))
                 case "import":
+                    from gossip.management.archiving import import_state
+
                     self._print_database()
                     self._print_stderr(import_state(file, Options.parsed(options)))
                 case "key":

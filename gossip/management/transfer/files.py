@@ -45,9 +45,9 @@ _FORMAT_NAMES: Final = {
     Format.EXPORT: "an export",
     Format.LIST: "a list of entries",
     Format.OBJECT: "a JSON object",
-    Format.DATA: "an answer of /gossip/data",
-    Format.STATE: "an answer of /gossip/state",
-    Format.CONSUL: "an export of Consul",
+    Format.DATA: "a response of /gossip/data",
+    Format.STATE: "a response of /gossip/state",
+    Format.CONSUL: "a Consul export",
 }
 _CHUNK_LENGTH: Final = 1_000_000
 """Long lines are read in chunks of this many characters."""

@@ -42,7 +42,7 @@ def test_successful_response_returns_json_fields() -> None:
         (answer(502, b"<html>Bad gateway"), Unavailable),
         (answer(502, b"<html>Bad gateway", "POST"), AnswerLost),
         (answer(503, b"<html>Unavailable", "POST"), AnswerLost),
-        (refused(507, "The write was refused (quota)", "POST"), StateFull),
+        (refused(507, "The write was refused (quota)", "POST", "quota"), StateFull),
         (answer(507, b"<html>Insufficient storage", "POST"), AnswerLost),
         (refused(503, "The write was refused (behind)", "POST"), Unavailable),
         (answer(401, b"<html>Log in"), Refused),

@@ -328,9 +328,9 @@ def test_unconfirmed_import_sends_all_batches_before_failing(run, options):
 def test_import_skips_key_written_concurrently_or_owned_by_another_node(
     run: Run, key: str, status: int, expected: str
 ) -> None:
-    absent = [(404, {"success": False, "message": f"Key '{k}' not found"}) for k in (key, "b")]
-    message = f"{key!r} belongs to the node whose id is in it" if status == 403 else "no"
-    refused = status, {"success": False, "message": message, "key": key}
+    absent = [(404, {"success": False, "message": "no", "reason": "missing-key"})] * 2
+    reason = "owner" if status == 403 else "condition"
+    refused = status, {"success": False, "message": "no", "key": key, "reason": reason}
     taken = 200, {"success": True, "results": [{"key": "b", "version": 5}]}
     with failing_node(listed(), *absent, refused, taken) as (address, bodies):
         done = run("import", saved({key: 1, "b": 2}), "--url", address)

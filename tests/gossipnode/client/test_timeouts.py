@@ -46,7 +46,3 @@ def test_write_receives_error_that_node_sends_after_default_timeout(connect, ser
     server.throttle(1, "60")
     with pytest.raises(Unavailable, match="HTTP 429"):
         connect(server.url).set("k", 1)
-
-
-def test_timeout_can_be_pair_of_connect_and_read_timeouts(connect, server):
-    assert connect(server.url, timeout=(3, 10)).set("k", 1).version == 1

@@ -12,7 +12,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-from gossip.conf.parsers import AUTO
 from gossip.conf.settings import DEFAULT_PORT
 from gossip.conf.variables import VARIABLES
 
@@ -59,10 +58,7 @@ def env_example(text: str) -> str:
     """Return `.env.example` with its introduction, followed by each variable and its default."""
     lines = [text.partition("\n\n")[0], ""]
     for variable in VARIABLES:
-        if not variable.name.startswith("P2P_"):
-            # Leave out `auto`, because earlier releases reject it.
-            default = "" if variable.default == AUTO else variable.default
-            lines.append(f"#{variable.name}={default.replace('<PORT>', str(DEFAULT_PORT))}")
+        lines.append(f"#{variable.name}={variable.default.replace('<PORT>', str(DEFAULT_PORT))}")
     return "\n".join(lines) + "\n"
 
 

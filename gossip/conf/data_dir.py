@@ -110,9 +110,8 @@ def share_in(environ: MutableMapping[str, str]) -> None:
     """
     # Validate only the environment variables that determine the data directory. Others may still be
     # missing, because Django's settings may load a `.env` file later.
-    names = ("PORT", "GOSSIP_DATA_DIR", "PUBLIC_URL", "GOSSIP_PUBLIC_URL")
-    peers = ("GOSSIP_BOOTSTRAP_PEERS", "P2P_BOOTSTRAP_PEERS")
-    node = load({name: environ.get(name, "") for name in (*names, *peers)}, Path())
+    names = ("PORT", "GOSSIP_DATA_DIR", "PUBLIC_URL", "GOSSIP_PUBLIC_URL", "GOSSIP_BOOTSTRAP_PEERS")
+    node = load({name: environ.get(name, "") for name in names}, Path())
     if node.data_dir_given:
         return
     ours, theirs = _located(node.data_dir), _located(node.data_dir.with_name(str(DEFAULT_PORT)))

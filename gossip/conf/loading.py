@@ -13,13 +13,7 @@ from gossip.conf.fields import Variable, text_of, variable_error
 from gossip.conf.mistakes import likely_mistakes
 from gossip.conf.parsers import AUTO
 from gossip.conf.settings import NodeSettings
-from gossip.conf.variables import (
-    FIELDS,
-    NAMES,
-    OLD_BOOTSTRAP_PEERS,
-    OUR_PREFIXES,
-    advice_for_unknown,
-)
+from gossip.conf.variables import FIELDS, NAMES, OUR_PREFIXES, advice_for_unknown
 from gossip.core.errors import ConfigurationError
 from gossip.core.members.admission_rules import Admission
 from gossip.core.wire.addresses import place
@@ -45,14 +39,17 @@ def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
     (unless that is secret) and what is wrong with it.
     """
     environ = _without_service_links(environ)
+    if text_of(environ, "P2P_BOOTSTRAP_PEERS") and not text_of(environ, "GOSSIP_BOOTSTRAP_PEERS"):
+        raise ConfigurationError(
+            "P2P_BOOTSTRAP_PEERS isn't supported, so this node would start a separate cluster."
+            " Rename it to GOSSIP_BOOTSTRAP_PEERS."
+        )
     port = FIELDS["port"].read(environ)
     implied = {
         name: text for name, text in _implied(environ, port).items() if not text_of(environ, name)
     }
     texts = {**environ, **implied}
     values = {field: _absolute(each.read(texts, port), cwd) for field, each in FIELDS.items()}
-    if not text_of(environ, "GOSSIP_BOOTSTRAP_PEERS"):
-        values["bootstrap_peers"] = OLD_BOOTSTRAP_PEERS.read(environ)
     given = {field for field, each in FIELDS.items() if each.is_set(environ)}
     node = NodeSettings(
         **values,
@@ -61,12 +58,11 @@ def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
         data_dir_given="data_dir" in given,
         found_after_given="found_after" in given,
         max_ttl_given="max_ttl" in given,
-        heartbeat_interval_given="heartbeat_interval" in given,
         suspicion_timeout_given="suspicion_timeout" in given,
         environ_at_load={name: text_of(os.environ, name) for name in NAMES if name in os.environ},
     )
     _check_timeouts(node, given)
-    node = _with_room_for_heartbeats(node)
+    node = _with_room_for_heartbeats(node, given)
     _check_dependencies(node)
     others = _other_peers(node)
     return replace(
@@ -94,8 +90,8 @@ def _overridden(given: Mapping[str, str], environ: Mapping[str, str], port: int)
     """Yield a warning for each gossip variable in `environ` that `given` sets to another value."""
     for variable in FIELDS.values():
         name = variable.name
-        # Warn only about `GOSSIP_` and `P2P_` variables. The project may use other names, such as
-        # `PORT`, for its own purposes.
+        # Warn only about `GOSSIP_` variables. The project may use other names, such as `PORT`, for
+        # its own purposes.
         if name.startswith(OUR_PREFIXES) and name in given and text_of(environ, name):
             with suppress(ConfigurationError):
                 if _parsed_value(variable, environ, port) == _parsed_value(variable, given, port):
@@ -122,7 +118,7 @@ def unread(given: Mapping[str, object], node: NodeSettings) -> Iterator[str]:
     This finds variables that were set after `load` ran, or in a place that `load` doesn't read.
     """
     texts = {name: _as_text(given[name]) for name in NAMES if name in given}
-    for field, variable in (*FIELDS.items(), ("bootstrap_peers", OLD_BOOTSTRAP_PEERS)):
+    for field, variable in FIELDS.items():
         if text_of(texts, variable.name) in {"", node.environ_at_load.get(variable.name)}:
             continue
         # Don't report the variable if the node's setting already has this value. The project may
@@ -205,7 +201,7 @@ def _check_timeouts(node: NodeSettings, given: set[str]) -> None:
         raise variable_error("GOSSIP_CLEANUP_TIMEOUT", str(node.cleanup_timeout), why)
 
 
-def _with_room_for_heartbeats(node: NodeSettings) -> NodeSettings:
+def _with_room_for_heartbeats(node: NodeSettings, given: set[str]) -> NodeSettings:
     """Keep the suspicion timeout above the heartbeat interval by adjusting whichever is unset.
 
     Otherwise, connections would be closed between two heartbeats. The cleanup timeout is never
@@ -218,7 +214,7 @@ def _with_room_for_heartbeats(node: NodeSettings) -> NodeSettings:
     """
     if node.heartbeat_interval < node.suspicion_timeout:
         return node
-    if node.heartbeat_interval_given:
+    if "heartbeat_interval" in given:
         return replace(node, suspicion_timeout=_HEARTBEATS * node.heartbeat_interval)
     return replace(node, heartbeat_interval=node.suspicion_timeout // _HEARTBEATS)
 

@@ -14,7 +14,7 @@ from gossip.utils.loopback import is_loopback
 
 _SHORT_TOKEN: Final = 16
 _PLACEHOLDERS: Final = frozenset({"change-me-to-something-long", "replace-this-by-a-long-token"})
-"""Example tokens from the documentation of earlier releases, which anyone could guess."""
+"""Tokens that have been published as examples, so anyone could guess them."""
 _MIN_TIMEOUT_MS: Final = MIN_IDLE_TIMEOUT * 1000
 """The shortest suspicion timeout that causes no warning, in milliseconds."""
 _PLAUSIBLE_TIMES: Final = {
@@ -29,7 +29,6 @@ The suspicion timeout has its own warning, and the other time settings reject su
 
 def likely_mistakes(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
     """Yield a one-line warning for each setting that is accepted, but looks like a mistake."""
-    yield from _deprecated_names(environ)
     yield from _unknown_names(environ)
     yield from _wildcard_url_warnings(node)
     yield from _url_warnings(environ, node)
@@ -69,22 +68,6 @@ def fixed_limits(node: NodeSettings) -> Iterator[str]:
         yield (
             f"GOSSIP_MAX_TTL is {node.max_ttl}, so writes and messages travel at most that many"
             " hops. Unset it to let the limit grow with the cluster."
-        )
-
-
-def _deprecated_names(environ: Mapping[str, str]) -> Iterator[str]:
-    if text_of(environ, "P2P_BOOTSTRAP_PEERS"):
-        if text_of(environ, "GOSSIP_BOOTSTRAP_PEERS"):
-            yield (
-                "P2P_BOOTSTRAP_PEERS is ignored, because GOSSIP_BOOTSTRAP_PEERS is set. Remove"
-                " P2P_BOOTSTRAP_PEERS."
-            )
-        else:
-            yield "P2P_BOOTSTRAP_PEERS is deprecated. Rename it to GOSSIP_BOOTSTRAP_PEERS."
-    if text_of(environ, "P2P_PORT"):
-        yield (
-            "P2P_PORT has no effect, because the node uses PORT for both HTTP clients and peers."
-            " Remove P2P_PORT."
         )
 
 

@@ -46,7 +46,7 @@ _LABEL = re.compile(r"[A-Za-z0-9._-]{1,64}", re.ASCII)
 # A URL path that every proxy forwards unchanged. This excludes the segments `.` and `..`, which a
 # proxy would resolve.
 _BASE_PATH = re.compile(r"(/(?!\.{1,2}(/|$))[A-Za-z0-9._~-]+)*/?", re.ASCII)
-_OWN_PATHS = ("/admin/", "/static/", "/gossip/data/", "/gossip/aside/")
+_OWN_PATHS = ("/admin/", "/static/", "/gossip/data/")
 """Paths that `PUBLIC_URL` must not use as its prefix, because the node serves URLs below them.
 
 For example, with the prefix `/gossip/data/`, a request for `/gossip/data/admin/` could mean either
@@ -83,11 +83,6 @@ class Parser(Generic[T_co]):
 
     parse: Callable[[str], T_co]
     allowed: str
-
-
-def anything() -> Parser[str]:
-    """Accept any string. This is for variables that are ignored."""
-    return Parser(str, "anything")
 
 
 def integer(low: int, high: int) -> Parser[int]:

@@ -516,13 +516,11 @@ class NodeSettings:
     found_after_given: bool = False
     """Whether `GOSSIP_FOUND_AFTER` was set to a number or `never`, rather than left as `auto`."""
     max_ttl_given: bool = False
-    heartbeat_interval_given: bool = False
     suspicion_timeout_given: bool = False
     """Whether the suspicion timeout was set to a number, rather than left as `auto`.
 
-    `max_ttl_given` and `heartbeat_interval_given` record the same for their settings. Setting a hop
-    limit or suspicion timeout changes how the node behaves, even if the number equals the default
-    (see `Config`).
+    `max_ttl_given` records the same for the hop limit. Setting either one changes how the node
+    behaves, even if the number equals the default (see `Config`).
     """
     offline: str = ""
     """With `rungossip --offline`, the path of the original data directory. Otherwise empty.

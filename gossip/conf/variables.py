@@ -9,7 +9,6 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final, TypeAlias
 
-from gossip.conf import parsers
 from gossip.conf.fields import Variable, variables_of
 from gossip.conf.settings import NodeSettings
 from gossip.core.wire.addresses import place
@@ -23,17 +22,10 @@ node's own URL. Two processes agree on a variable if they have at least one hash
 
 FIELDS: Final = variables_of(NodeSettings)
 """Maps each field of `NodeSettings` that is read from the environment to its `Variable`."""
-OLD_BOOTSTRAP_PEERS: Final = Variable(
-    "P2P_BOOTSTRAP_PEERS",
-    FIELDS["bootstrap_peers"].parser,
-    "Deprecated name of `GOSSIP_BOOTSTRAP_PEERS`.",
-)
-OLD_PORT: Final = Variable(
-    "P2P_PORT", parsers.anything(), "Deprecated and without effect: there is one port, `PORT`."
-)
-VARIABLES: Final[tuple[Variable[Any], ...]] = (*FIELDS.values(), OLD_BOOTSTRAP_PEERS, OLD_PORT)
+VARIABLES: Final = tuple(FIELDS.values())
 NAMES: Final = frozenset(variable.name for variable in VARIABLES)
 OUR_PREFIXES: Final = ("GOSSIP_", "P2P_")
+"""An unknown variable with one of these prefixes causes a warning. Legacy nodes use `P2P_`."""
 CLIENT_VARIABLES: Final = frozenset({"GOSSIP_TOKEN", "GOSSIP_URL"})
 """Variables of `gossipnode.client`, which may be set in the shell that starts a node."""
 STANDALONE_ONLY: Final = frozenset(
@@ -121,7 +113,7 @@ def engine_digests(node: NodeSettings) -> Digests:
 def differing(ours: Digests, theirs: Digests) -> list[str]:
     """Return the names of the variables whose values differ between two processes.
 
-    Variables that only one process knows are ignored, because the other may run another release.
+    Variables that only one process knows are ignored, because a web process may lack a file.
     """
     names = (name for name in ours.keys() & theirs if ours[name].isdisjoint(theirs[name]))
     return sorted({name.removesuffix(" content") for name in names})
@@ -147,10 +139,6 @@ def _forms(node: NodeSettings, field: str) -> Iterator[object]:
             yield sorted(map(str, value))
         case Mapping():
             yield sorted(value.items())
-        case _ if field == "heartbeat_interval":
-            # Only the interval matters, but release 0.8 also hashes whether the variable was set
-            # explicitly. Yield both possibilities, so that one matches a process that runs 0.8.
-            yield from ((str(value), given) for given in (False, True))
         case _:
             yield str(value), getattr(node, f"{field}_given", None)
 

@@ -147,9 +147,7 @@ def test_worker_host_rejects_wildcard_address(address: str) -> None:
 
 def test_invalid_value_error_starts_with_variable_name() -> None:
     for variable in VARIABLES:
-        # P2P_PORT has no effect, whatever its value.
-        if variable.name != "P2P_PORT":
-            assert refusal(**{variable.name: "\x07"}).startswith(variable.name)
+        assert refusal(**{variable.name: "\x07"}).startswith(variable.name)
 
 
 def test_blank_variable_counts_as_unset() -> None:
@@ -361,9 +359,7 @@ BAD_ENDPOINTS = [
 
 
 @pytest.mark.parametrize("url", BAD_ENDPOINTS)
-@pytest.mark.parametrize(
-    "name", ["GOSSIP_PUBLIC_URL", "GOSSIP_BOOTSTRAP_PEERS", "P2P_BOOTSTRAP_PEERS"]
-)
+@pytest.mark.parametrize("name", ["GOSSIP_PUBLIC_URL", "GOSSIP_BOOTSTRAP_PEERS"])
 def test_invalid_websocket_url_is_rejected(name: str, url: str) -> None:
     line = refusal(**{name: url})
     assert line.startswith(f"{name}='")
@@ -409,32 +405,18 @@ def test_bootstrap_peers_exclude_own_url_and_duplicates() -> None:
     assert node.warnings == ()
 
 
-def test_p2p_bootstrap_peers_works_with_deprecation_warning() -> None:
-    node = settings(P2P_BOOTSTRAP_PEERS="ws://a/ws")
-    assert node.bootstrap_peers == ("ws://a/ws",)
-    assert node.warnings == (
-        "P2P_BOOTSTRAP_PEERS is deprecated. Rename it to GOSSIP_BOOTSTRAP_PEERS.",
-    )
+@pytest.mark.parametrize("others", [{}, {"GOSSIP_BOOTSTRAP_PEERS": " "}])
+def test_p2p_bootstrap_peers_without_gossip_bootstrap_peers_is_rejected(others) -> None:
+    line = refusal(P2P_BOOTSTRAP_PEERS="ws://a/ws", **others)
+    assert line.startswith("P2P_BOOTSTRAP_PEERS isn't supported")
+    assert line.endswith("Rename it to GOSSIP_BOOTSTRAP_PEERS.")
 
 
-def test_gossip_bootstrap_peers_overrides_p2p_bootstrap_peers() -> None:
+def test_p2p_bootstrap_peers_next_to_gossip_bootstrap_peers_causes_warning() -> None:
     node = settings(P2P_BOOTSTRAP_PEERS="ws://a/ws", GOSSIP_BOOTSTRAP_PEERS="ws://b/ws")
     assert node.bootstrap_peers == ("ws://b/ws",)
-    assert node.warnings == (
-        (
-            "P2P_BOOTSTRAP_PEERS is ignored, because GOSSIP_BOOTSTRAP_PEERS is set. Remove"
-            " P2P_BOOTSTRAP_PEERS."
-        ),
-    )
-
-
-def test_p2p_port_is_ignored_with_warning() -> None:
-    assert settings(P2P_PORT="4000").warnings == (
-        (
-            "P2P_PORT has no effect, because the node uses PORT for both HTTP clients and peers."
-            " Remove P2P_PORT."
-        ),
-    )
+    [warning] = node.warnings
+    assert warning.startswith("P2P_BOOTSTRAP_PEERS is not a variable of this node")
 
 
 @pytest.mark.parametrize(
@@ -761,12 +743,12 @@ def test_network_reachable_node_warns_if_it_advertises_localhost_urls() -> None:
 
 
 def test_unknown_variable_warning_suggests_similar_name() -> None:
-    node = settings(GOSSIP_FANOUTS="3", GOSSIP_ZZZ="1", P2P_PORTS="1", GOSSIP_EMPTY="", FANOUT="3")
+    node = settings(GOSSIP_FANOUTS="3", GOSSIP_ZZZ="1", P2P_PORT="1", GOSSIP_EMPTY="", FANOUT="3")
     unknown = "is not a variable of this node, so the node ignores it."
     assert node.warnings == (
         f"GOSSIP_FANOUTS {unknown} Did you mean GOSSIP_FANOUT?",
         f"GOSSIP_ZZZ {unknown} Check its spelling in docs/reference/settings.md, or remove it.",
-        f"P2P_PORTS {unknown} Did you mean P2P_PORT?",
+        f"P2P_PORT {unknown} Check its spelling in docs/reference/settings.md, or remove it.",
     )
 
 

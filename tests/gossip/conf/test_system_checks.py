@@ -36,11 +36,11 @@ def test_model_checks_do_not_connect_to_database() -> None:
 
 
 def test_settings_warnings_are_reported_as_system_check_warnings(settings: Settings) -> None:
-    settings.GOSSIP = load({"P2P_PORT": "1", "GOSSIP_TYPO": "1"}, Path("/"))
+    settings.GOSSIP = load({"P2P_PORT": "1", "GOSSIP_FANOUTS": "1"}, Path("/"))
     messages = checks.node_settings()
     assert ids(messages) == ["gossip.W001", "gossip.W001"]
     assert [f"{each.msg} {each.hint}" for each in messages] == list(settings.GOSSIP.warnings)
-    assert messages[0].hint == "Remove P2P_PORT."
+    assert messages[0].hint == "Did you mean GOSSIP_FANOUT?"
 
 
 @pytest.mark.parametrize(

@@ -1,3 +1,4 @@
+import runpy
 import sqlite3
 from itertools import permutations
 from random import Random
@@ -10,6 +11,8 @@ from msgspec.structs import replace
 
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import MAX_VERSION, Entry
+from gossip.models import PeerRow
+from gossip.stores import rows
 from gossip.stores.integrity import entry_from_row
 from gossip.stores.loading import begin_epoch, load_peers
 from gossip.stores.rows import (
@@ -178,3 +181,15 @@ def test_upsert_keeps_entry_with_version_far_in_future(either: str) -> None:
     assert upsert_entries(either, [future]) == 1
     assert upsert_entries(either, [Entry("k", 1_700_000_000_000, b"1")]) == 0
     assert stored(either) == [future]
+
+
+def test_member_field_without_column_does_not_break_saving_or_loading(alias, monkeypatch):
+    class WithNewField(PeerRecord, frozen=True, kw_only=True):
+        added: int = 0
+
+    monkeypatch.setattr("gossip.core.members.record.PeerRecord", WithNewField)
+    module = runpy.run_path(rows.__file__)
+    member = WithNewField(node_id="a", public_key="k", added=7)
+    module["upsert_peers"](alias, [member])
+    [row] = PeerRow.objects.using(alias).values(*module["PEER_COLUMNS"])
+    assert module["peer_from_row"](row) == replace(member, added=0)

@@ -6,7 +6,7 @@ don't affect which entry wins.
 
 Recomputing those hashes is slow, so a row also has a `checksum` of all its columns. If it matches,
 the row is unchanged since it was written, and its hashes are trusted. A mismatch proves nothing,
-because earlier releases don't update the checksum, so the hashes then decide.
+because rows that were written before that column existed have no checksum. The hashes then decide.
 """
 
 from collections.abc import Callable, Sequence

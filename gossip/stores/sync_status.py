@@ -2,14 +2,13 @@
 
 | row | content |
 |---|---|
-| `standing` | all fields except `withheld` |
-| `withheld` | keys that release 0.3.0 withheld from peers. That release requires this row |
-| `incarnation` | the incarnation of the last start that wrote this table |
-| `cluster` | the cluster name at the last start. Releases up to 0.4.0 ignore this row |
-| `tags`, `tags_origin` | see `gossip.stores.tags`. Releases up to 0.13.0 ignore these rows |
+| `standing` | the sync status |
+| `cluster` | the cluster name at the last start |
+| `tags`, `tags_origin` | see `gossip.stores.tags` |
+| `withheld`, `incarnation` | needed for a rollback to 0.13.0. See `begin_sync_status` |
 
-Releases that predate this table don't update it, so an outdated `incarnation` shows that one of
-them has run.
+A database whose node last ran before this table existed has a node row, but none of these rows. Its
+data counts as complete.
 
 Call the functions that write inside a transaction.
 """
@@ -20,7 +19,6 @@ from zlib import crc32
 import msgspec
 from django.db import connections
 from django.db.models import BinaryField
-from msgspec.structs import replace
 
 from gossip.core.replica.sync_status import NEW, SyncStatus
 from gossip.models import NodeRow
@@ -44,8 +42,7 @@ _UPSERT = """
 
 def write_sync_status(alias: str, sync_status: SyncStatus) -> None:
     """Replace the stored sync status."""
-    # Don't rename `standing` or `withheld`. These keywords are saved as the names of the rows.
-    write_parts(alias, standing=replace(sync_status, withheld=()), withheld=sync_status.withheld)
+    write_parts(alias, standing=sync_status)
 
 
 def begin_sync_status(alias: str, before: NodeRow, incarnation: int) -> SyncStatus:
@@ -54,8 +51,7 @@ def begin_sync_status(alias: str, before: NodeRow, incarnation: int) -> SyncStat
     `before` is the node's row as the previous run left it.
 
     The status is saved immediately, even for a new database. If the next start found a node row
-    without a status, it would assume that an earlier release wrote the database, and would treat
-    the data as complete.
+    without a status, it would treat the data as complete.
     """
     try:
         sync_status = _load(alias, before)
@@ -66,8 +62,9 @@ def begin_sync_status(alias: str, before: NodeRow, incarnation: int) -> SyncStat
         )
         log.warning("standing_damaged", detail=detail)
         sync_status = UNREADABLE
-    write_sync_status(alias, sync_status)
-    write_parts(alias, incarnation=incarnation)
+    # After a rollback, 0.13.0 reports the status as damaged unless both extra rows exist. It also
+    # resets parts of the status unless `incarnation` matches the node's row.
+    write_parts(alias, standing=sync_status, withheld=(), incarnation=incarnation)
     return sync_status
 
 
@@ -84,9 +81,9 @@ def is_complete(alias: str) -> bool:
     Until then, a key that is missing from the database may still exist in the cluster.
     """
     if not (parts := _parts(alias, "standing")):
-        # No sync status is stored. If there is a node row, an earlier release wrote this database,
-        # and its data counts as complete. However, a new node may have saved both its row and its
-        # status since our first query, so confirm that the status is still missing.
+        # A node row without a status means that the data predates this table, and is complete.
+        # However, a new node may have saved both its row and its status since our first query, so
+        # confirm that the status is still missing.
         return NodeRow.objects.using(alias).exists() and not _parts(alias, "standing")
     try:
         return _decoded(parts, "standing", SyncStatus).complete
@@ -106,16 +103,10 @@ def stored_sync_status(alias: str) -> SyncStatus:
 def _load(alias: str, before: NodeRow) -> SyncStatus:
     if not before.incarnation:
         return NEW
-    if not (parts := _parts(alias, "standing", "withheld", "incarnation")):
+    # Look for a second row, to tell a lost status from a database that has never had one.
+    if not (parts := _parts(alias, "standing", "incarnation")):
         return SyncStatus(contact=before.incarnation)
-    withheld = _decoded(parts, "withheld", tuple[str, ...])
-    sync_status = replace(_decoded(parts, "standing", SyncStatus), withheld=withheld)
-    if _decoded(parts, "incarnation", int) != before.incarnation:
-        # The node was downgraded to a release that doesn't update the status. Use that release's
-        # last start as the time of the last contact with the cluster, and have the size of the data
-        # measured again.
-        return replace(sync_status, contact=before.incarnation, inherited=None)
-    return sync_status
+    return _decoded(parts, "standing", SyncStatus)
 
 
 def _parts(alias: str, *names: str) -> dict[str, bytes | None]:
@@ -141,9 +132,12 @@ def _decoded(parts: dict[str, bytes | None], name: str, shape: type[T]) -> T:
     return msgspec.json.decode(content, type=shape)
 
 
-def read_part(alias: str, name: str, shape: type[T]) -> T:
-    """Return a row's content. Raises `msgspec.DecodeError` if the row is missing or damaged."""
-    return _decoded(_parts(alias, name), name, shape)
+def read_part(alias: str, name: str, shape: type[T]) -> T | None:
+    """Return a row's content, or None if the row is missing or damaged."""
+    try:
+        return _decoded(_parts(alias, name), name, shape)
+    except msgspec.DecodeError:
+        return None
 
 
 def write_parts(alias: str, **parts: object) -> None:

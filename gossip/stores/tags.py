@@ -7,7 +7,6 @@ Call the functions that write inside a transaction.
 """
 
 from collections.abc import Mapping
-from typing import TypeVar
 
 import msgspec
 from django.db import connections
@@ -20,12 +19,10 @@ from gossip.utils.log import get_logger
 
 log = get_logger()
 
-T = TypeVar("T")
-
 
 class _Origin(msgspec.Struct, frozen=True):
     incarnation: int
-    """This becomes outdated if a release that doesn't save tags runs on the database."""
+    """This becomes outdated after a rollback to 0.13.0, which doesn't save tags."""
     database: tuple[int, int]
     """See `_fingerprint`."""
     configured: dict[str, str]
@@ -46,10 +43,11 @@ def begin_tags(
     is whether the node's ID or its cluster's name has changed.
     """
     now = _Origin(incarnation, _fingerprint(alias), dict(configured))
-    stored, last = _read(alias, "tags", TagTable) or {}, _read(alias, "tags_origin", _Origin)
+    stored = read_part(alias, "tags", TagTable) or {}
+    last = read_part(alias, "tags_origin", _Origin)
     kept: TagTable = {}
     if renamed or last is None or (last.incarnation, last.database) != (before, now.database):
-        why = "its database was copied, or was last used by another node or an older release"
+        why = "its database was copied, or was last used by another node or by 0.13.0"
     else:
         why = "GOSSIP_TAGS has changed for them"
         kept = {
@@ -65,13 +63,6 @@ def begin_tags(
         log.warning("tags_discarded", detail=detail)
     write_parts(alias, tags=kept, tags_origin=now)
     return kept
-
-
-def _read(alias: str, name: str, shape: type[T]) -> T | None:
-    try:
-        return read_part(alias, name, shape)
-    except msgspec.DecodeError:
-        return None
 
 
 def _fingerprint(alias: str) -> tuple[int, int]:

@@ -2,16 +2,15 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from django.db import connections
-from msgspec.structs import replace
 
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW, SyncStatus
-from gossip.models import NodeRow, StandingRow
+from gossip.models import NodeRow
 from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import upsert_entries
-from gossip.stores.sync_status import is_complete, write_sync_status
+from gossip.stores.sync_status import is_complete, read_part, write_parts, write_sync_status
 
-SETTLED = SyncStatus(together=3, floor=4, contact=5, withheld=("a", "b"), inherited=6)
+SETTLED = SyncStatus(together=3, floor=4, contact=5, inherited=6)
 
 
 def started(alias: str, wall: int = 1_000_000) -> SyncStatus:
@@ -36,39 +35,39 @@ def test_database_from_earlier_release_counts_as_complete_and_joined(either: str
     assert [started(either), started(either)] == [SyncStatus(contact=900)] * 2
 
 
-def test_last_contact_time_is_updated_if_an_older_release_has_run_on_the_database(
-    either: str,
-) -> None:
+def test_every_start_writes_rows_that_rollback_to_0_13_needs(either: str) -> None:
+    for wall in 1_000_000, 2_000_000:
+        started(either, wall)
+        write_sync_status(either, SETTLED)
+        assert read_part(either, "withheld", list[str]) == []
+        assert read_part(either, "incarnation", int) == wall
+
+
+def test_stored_status_with_withheld_keys_is_loaded(either: str) -> None:
     started(either)
-    write_sync_status(either, SETTLED)
-    NodeRow.objects.using(either).update(incarnation=2_000_000)
-    expected = replace(SETTLED, contact=2_000_000, inherited=None)
-    assert [started(either, 3_000_000), started(either, 4_000_000)] == [expected, expected]
+    write_parts(either, standing={"floor": 4, "contact": 5, "withheld": []}, withheld=["a", "b"])
+    assert started(either) == SyncStatus(floor=4, contact=5)
 
 
-@pytest.mark.parametrize("part", ["standing", "withheld", "incarnation"])
 @pytest.mark.parametrize(
     "damage", ["content = x'37'", "content = CAST(x'ff' AS TEXT)", "checksum = 1", "part = 'x'"]
 )
-def test_damaged_sync_status_marks_database_incomplete_at_startup(
-    alias: str, part: str, damage: str
-) -> None:
+def test_damaged_sync_status_marks_database_incomplete_at_startup(alias: str, damage: str) -> None:
     started(alias)
     write_sync_status(alias, SETTLED)
     with connections[alias].cursor() as cursor:
-        cursor.execute(f"UPDATE gossip_standing SET {damage} WHERE part = %s", [part])
+        cursor.execute(f"UPDATE gossip_standing SET {damage} WHERE part = 'standing'")
     assert not started(alias).complete
     assert not is_complete(alias)
     write_sync_status(alias, SETTLED)
     assert started(alias) == SETTLED
 
 
-def test_saving_sync_status_does_not_rewrite_its_unchanged_list_of_keys(alias: str) -> None:
+def test_saving_unchanged_sync_status_writes_nothing(alias: str) -> None:
     write_sync_status(alias, SETTLED)
     before = connections[alias].connection.total_changes
-    write_sync_status(alias, replace(SETTLED, contact=60_005))
-    assert connections[alias].connection.total_changes == before + 1
-    assert StandingRow.objects.using(alias).count() == 2
+    write_sync_status(alias, SETTLED)
+    assert connections[alias].connection.total_changes == before
 
 
 def test_completeness_check_returns_false_when_racing_with_first_node_start(

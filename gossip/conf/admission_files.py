@@ -173,26 +173,22 @@ def _keys(text: str) -> _Content[tuple[ClusterKey, ...]]:
         key = None if found is None else read_key(found[1])
         if key is None:
             raise UnusableFile(
-                f"line {number} is no whole key as `manage.py gossip key` prints it",
                 f"Line {number} isn't a valid cluster key. Each line must contain one complete"
                 f" key, which starts with {PREFIX}. Copy the key from another node, or create one"
-                " for a new cluster with `gossipnode key`.",
+                " for a new cluster with `gossipnode key`."
             )
         keys[key] = None
         if len(keys) > MAX_KEYS:
             raise UnusableFile(
-                f"line {number} is one key too many: there may be {MAX_KEYS}",
                 f"Line {number} exceeds the limit of {MAX_KEYS} cluster keys. Remove the keys that"
-                " are no longer in use.",
+                " are no longer in use."
             )
     warning = _joined_to_comment(text, _KEY, "key")
-    if warning and not keys:
-        raise UnusableFile(warning, f"The file has no usable cluster key, because {warning}.")
     if not keys:
         raise UnusableFile(
-            "there is no key in it: `manage.py gossip key` prints one",
-            "The file contains no cluster key. Copy the key from another node, or create one"
-            " for a new cluster with `gossipnode key`.",
+            warning
+            or "The file contains no cluster key. Copy the key from another node, or create one"
+            " for a new cluster with `gossipnode key`."
         )
     return _Content(tuple(keys), warning)
 
@@ -203,25 +199,21 @@ def _members(text: str) -> _Content[Members]:
         found = _MEMBER_LINE.fullmatch(line)
         if found is None or not _is_id(found[1]):
             raise UnusableFile(
-                f"line {number} is no id with a node key as `manage.py gossip identity` prints it",
                 f"Line {number} isn't a node ID followed by a public key. Run `manage.py gossip"
-                " identity` on that node, and use the line that it prints.",
+                " identity` on that node, and use the line that it prints."
             )
         members.add((found[1], found[2].lower()))
         if len(members) > MEMBERS:
             raise UnusableFile(
-                f"line {number} is one member too many: there may be {MEMBERS:,}",
                 f"Line {number} exceeds the limit of {MEMBERS:,} members. Remove the nodes that"
-                " have left the cluster.",
+                " have left the cluster."
             )
     warning = _joined_to_comment(text, _MEMBER, "member")
-    if warning and not members:
-        raise UnusableFile(warning, f"The file has no usable member, because {warning}.")
     if not members:
         raise UnusableFile(
-            "there is no member in it: `manage.py gossip identity` prints one",
-            "The file lists no members. Run `manage.py gossip identity` on each node, and add"
-            " the lines that it prints.",
+            warning
+            or "The file lists no members. Run `manage.py gossip identity` on each node, and add"
+            " the lines that it prints."
         )
     return _Content(frozenset(members), warning)
 
@@ -230,8 +222,7 @@ def _joined_to_comment(text: str, item: re.Pattern[str], noun: str) -> str:
     """Return a warning if a key or member is stuck to the end of a comment, or else "".
 
     For example, if a file ends with `# production` and no newline, appending a key produces
-    `# productiongossipkey_…`. Only the first such line is reported. The warning can be part of the
-    `message` of `/readyz`, so its wording must not change.
+    `# productiongossipkey_…`. Only the first such line is reported.
     """
     for number, line in enumerate(text.splitlines(), 1):
         # Strip the leading `#`, so that we don't warn about a key or member that was commented out
@@ -240,8 +231,8 @@ def _joined_to_comment(text: str, item: re.Pattern[str], noun: str) -> str:
         starts = (found.start() for found in item.finditer(content))
         if "#" in line and any(start and not content[start - 1].isspace() for start in starts):
             return (
-                f"line {number} has a {noun} that is joined to a comment, and so does not count:"
-                " give it a line of its own"
+                f"The {noun} on line {number} is ignored, because it is part of a comment. Move it"
+                " to a line of its own."
             )
     return ""
 

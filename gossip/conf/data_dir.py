@@ -42,7 +42,7 @@ from gossip.utils.log import get_logger
 MARK: Final = "development"
 """The name of the marker file in a data directory that was created in development."""
 _MARK_TEXT: Final = (
-    b"This store is from development, and joins no cluster while this file exists.\n"
+    b"This data is from development. The node joins no cluster while this file exists.\n"
 )
 
 reported: Final[set[Path]] = set()
@@ -217,8 +217,7 @@ def prepare(node: NodeSettings) -> None:
 def refusal(node: NodeSettings) -> str | None:
     """Return an error message if development data is about to be used in a cluster, or else None.
 
-    If there is a message, this process must neither run the node nor read its database. The message
-    is also the `message` of an HTTP 503 response, so its wording must not change.
+    If there is a message, this process must neither run the node nor read its database.
     """
     joins = node.bootstrap_peers or node.found_after is None
     # A cluster's first node has no bootstrap peers. So a cluster name, keys file or members file
@@ -228,8 +227,8 @@ def refusal(node: NodeSettings) -> str | None:
     if not (joins or (names_cluster and not settings.DEBUG)) or not _is_marked(node):
         return None
     return (
-        f"{node.data_dir} was created in development, and its values would replace those of the"
-        f" cluster: {remedies(node)}"
+        f"{node.data_dir} was created in development, and its test data could overwrite the"
+        f" cluster's data. {remedies(node)}"
     )
 
 
@@ -237,8 +236,8 @@ def remedies(node: NodeSettings) -> str:
     """Return advice on how to either discard the development data or allow it into the cluster."""
     drop = "delete that directory"
     if server := external_database(node.data_dir):
-        drop = f"replace {server}, which has them, by another database, and then {drop}"
-    return f"to lose all its values, {drop}; to spread them, delete only {node.data_dir / MARK}"
+        drop = f"switch from {server} to an empty database, and then {drop}"
+    return f"To discard the data, {drop}. To replicate it, delete only {node.data_dir / MARK}."
 
 
 def is_deployed_from_development(node: NodeSettings) -> bool:
@@ -257,8 +256,7 @@ def warn_of_surprises(node: NodeSettings) -> None:
     if is_deployed_from_development(node):
         detail = (
             f"The node rejects all peers, because its data directory {node.data_dir} was created"
-            " in development and DEBUG is now off. Decide what should happen to its data:"
-            f" {remedies(node)}"
+            f" in development and DEBUG is now off. {remedies(node)}"
         )
         _warn_once("development_store", node.data_dir, detail)
     _warn_if_empty(node)

@@ -24,27 +24,11 @@ short comment.
 
 
 class UnusableFile(Exception):
-    """A file cannot be used.
+    """A file can't be used. The message gives the problem and its remedy in full sentences.
 
-    Neither text quotes a line or a value from the file.
-
-    Args:
-        summary: The problem, as a running node reports it in a health reason. Those reasons are
-            also part of the `message` of `/readyz`, so this wording must not change.
-        explanation: The problem and its remedy in full sentences, for an error at startup.
+    The message must not quote a line or a value from the file, which may be a secret. It becomes
+    part of a health reason, and `/readyz` can show those to anyone.
     """
-
-    def __init__(self, summary: str, explanation: str) -> None:
-        super().__init__(explanation)
-        self.summary = summary
-
-
-class _FileError(ConfigurationError):
-    """An `UnusableFile` error whose texts start with the file's variable and path."""
-
-    def __init__(self, file: str, unusable: UnusableFile) -> None:
-        super().__init__(f"{file} can't be used. {unusable}")
-        self.summary = f"{file}: {unusable.summary}"
 
 
 class WatchedFiles(Generic[T]):
@@ -74,8 +58,7 @@ class WatchedFiles(Generic[T]):
         try:
             content = self._load()
         except ConfigurationError as error:
-            why = error.summary if isinstance(error, _FileError) else str(error)
-            self.problem = f"{why}; what it held before stays in force"
+            self.problem = f"{error} The node keeps using the previous contents."
             return False
         self._read, self.problem = before, ""
         changed = content != self.content
@@ -96,9 +79,22 @@ class WatchedFile(WatchedFiles[T]):
             try:
                 return parse(_text(path))
             except UnusableFile as unusable:
-                raise _FileError(named_file(name, path), unusable) from None
+                raise file_error(named_file(name, path), str(unusable)) from None
 
         super().__init__([path], load)
+
+
+def file_error(name: str, why: str) -> ConfigurationError:
+    """Return the error for an unusable file. `name` comes from `named_file`."""
+    return ConfigurationError(f"{name} can't be used. {why}")
+
+
+def unreadable(error: OSError) -> str:
+    """Return the problem and the remedy for a file that couldn't be opened or read."""
+    return (
+        f"The file can't be read ({error.strerror}). Check the path, and that the user who runs the"
+        " node has permission to read the file."
+    )
 
 
 def _stamp(path: Path) -> tuple[int, ...] | None:
@@ -118,25 +114,19 @@ def _text(path: Path) -> str:
         # Reject pipes. Reading one may block forever, and its content can't be read a second time.
         if not S_ISREG(path.stat().st_mode):
             raise UnusableFile(
-                "it is not a regular file",
                 "It is not a regular file. Set the variable to the path of a file, rather than a"
-                " directory or a pipe.",
+                " directory or a pipe."
             )
         with path.open("rb") as file:
             data = file.read(MAX_TEXT_SIZE + 1)
     except OSError as error:
-        raise UnusableFile(
-            f"it cannot be read ({error.strerror})",
-            f"The file can't be read ({error.strerror}). Check the path, and that the user who"
-            " runs the node has permission to read the file.",
-        ) from None
+        raise UnusableFile(unreadable(error)) from None
     if len(data) > MAX_TEXT_SIZE:
         raise UnusableFile(
-            f"it has more than {MAX_TEXT_SIZE:,} bytes",
             f"The file is larger than the limit of {MAX_TEXT_SIZE:,} bytes. Check that the path"
-            " points to the right file.",
+            " points to the right file."
         )
     try:
         return utf8(data).decode()
     except Undecodable as error:
-        raise UnusableFile(str(error), f"The file can't be decoded, because {error}.") from None
+        raise UnusableFile(f"The file can't be decoded, because {error}.") from None

@@ -177,8 +177,8 @@ os.register_at_fork(after_in_child=_watched.clear)
 class _Fault(UnusableFile):
     """An error in a token's TOML table. `field` is the name of the invalid field, if any."""
 
-    def __init__(self, summary: str, explanation: str, field: str = "") -> None:
-        super().__init__(summary, explanation)
+    def __init__(self, message: str, field: str = "") -> None:
+        super().__init__(message)
         self.field = field
 
 
@@ -214,9 +214,8 @@ def _parse(taken: frozenset[str], text: str) -> dict[str, Rights]:
         end = f"at line {len(text.splitlines())}, the last"
         problem = str(error).replace("at end of document", end)
         raise UnusableFile(
-            f"it is not TOML: {problem}",
             f"The file isn't valid TOML: {problem}. Correct the syntax. To see an example of a"
-            " valid table, run `gossipnode token shop`.",
+            " valid table, run `gossipnode token shop`."
         ) from None
     found: dict[str, Rights] = {}
     for name, table in tables.items():
@@ -224,16 +223,13 @@ def _parse(taken: frozenset[str], text: str) -> dict[str, Rights]:
             digest, rights = _token(name, table)
             if digest in found or digest in taken:
                 raise _Fault(  # noqa: TRY301
-                    "another table or a variable has the same token",
                     "Another table, GOSSIP_API_TOKENS or GOSSIP_READ_TOKENS has the same token."
                     " Remove one of them, or create a new token with `gossipnode token NAME`.",
                     "sha256",
                 )
         except _Fault as fault:
             line = _line_of(text, name, fault.field)
-            raise UnusableFile(
-                f"line {line}: {fault.summary}", f"There is a mistake on line {line}. {fault}"
-            ) from None
+            raise UnusableFile(f"There is a mistake on line {line}. {fault}") from None
         found[digest] = rights
     return found
 
@@ -241,25 +237,19 @@ def _parse(taken: frozenset[str], text: str) -> dict[str, Rights]:
 def _token(name: str, table: object) -> tuple[str, Rights]:
     if not isinstance(table, dict):
         raise _Fault(
-            "expected a table such as [shop], as `gossipnode token shop` prints it",
             "Each token must be in its own TOML table, such as [shop]. Run `gossipnode token"
-            " shop` to create a token and print its table.",
+            " shop` to create a token and print its table."
         )
     if not (name.isprintable() and 0 < len(name) <= MAX_NAME_LENGTH):
-        raise _Fault(
-            f"a name has 1 to {MAX_NAME_LENGTH} printable characters",
-            f"A token's name must have 1 to {MAX_NAME_LENGTH} printable characters.",
-        )
+        raise _Fault(f"A token's name must have 1 to {MAX_NAME_LENGTH} printable characters.")
     if unknown := table.keys() - {"sha256", *RIGHTS}:
         raise _Fault(
-            f"a token has only the fields sha256, {', '.join(RIGHTS)}",
             f"The table has an unknown field. The allowed fields are sha256, {', '.join(RIGHTS)}.",
             min(unknown),
         )
     digest = table.get("sha256")
     if not (isinstance(digest, str) and _SHA256.fullmatch(digest)):
         raise _Fault(
-            "`sha256` must be the hash of the token: 64 hexadecimal digits",
             "`sha256` must be the SHA-256 hash of the token, as 64 hexadecimal digits. Run"
             " `gossipnode token NAME` to create a token and print a table with its hash.",
             "sha256",
@@ -272,15 +262,13 @@ def _token(name: str, table: object) -> tuple[str, Rights]:
 def _listed(right: Right, given: object) -> tuple[str, ...]:
     if not (isinstance(given, list) and all(isinstance(each, str) for each in given)):
         raise _Fault(
-            f'`{right}` must be a list of texts, such as ["shop"]',
             f'`{right}` must be a list of strings, such as ["shop"].',
             right,
         )
     try:
         return tuple(map(checked_name, given) if right == "tags" else given)
-    except EntryFault as error:
+    except EntryFault:
         raise _Fault(
-            str(error),
             "Each name in `tags` must consist of 1 to 64 ASCII letters, digits, '_', '.' or '-',"
             " and can't begin with '.' or '-'.",
             right,

@@ -20,7 +20,7 @@ from django.db.models import Exists, OuterRef, QuerySet
 from gossip.core.client_rules import QUOTA_TOO_SMALL
 from gossip.core.replica.entries import Entry
 from gossip.models import DamagedRow, EntryRow
-from gossip.stores.errors import REPLACE_FILE, explaining_errors, read_error
+from gossip.stores.errors import REPLACE_FILE, explaining_errors
 from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
 from gossip.stores.row_scan import LocatedRow, delete_row, select_after, select_keys
 from gossip.stores.rows import upsert_entries
@@ -160,7 +160,7 @@ def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str
     Raises:
         ConfigurationError: The database can't be read.
     """
-    with explaining_errors(alias, read_error):
+    with explaining_errors(alias):
         if not is_complete(alias):
             return _BEHIND
         if key and stored_sync_status(alias).shortfall:
@@ -182,11 +182,11 @@ def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str
 def export_gap(alias: str) -> str | None:
     """Return the reason why an export or backup of the database may be incomplete, or None.
 
-    Unlike `gap`, this supports databases of earlier releases. It also reports entries from peers
-    that were rejected because of the quota, which don't make listings fail.
+    Unlike `gap`, this supports a database that hasn't been migrated. It also reports entries from
+    peers that were rejected because of the quota, which don't make listings fail.
     """
     with explaining_errors(alias):
-        # Report nothing if the database is from a release that had no quarantine table.
+        # Report nothing if the database predates the quarantine table.
         if DamagedRow._meta.db_table not in connections[alias].introspection.table_names():  # noqa: SLF001  (documented)
             return None
         sync_status = stored_sync_status(alias)
@@ -200,8 +200,6 @@ def _unrepaired(keys: list[str]) -> str | None:
 
 
 def named(keys: list[str]) -> str:
-    """Format the first `MAX_LISTED_KEYS` keys for an error message, followed by a count of the
-    others.
-    """
+    """List the first `MAX_LISTED_KEYS` keys for an error message, and count the others."""
     more = f" and {len(keys) - MAX_LISTED_KEYS:,} more" if len(keys) > MAX_LISTED_KEYS else ""
     return ", ".join(map(repr, keys[:MAX_LISTED_KEYS])) + more

@@ -5,7 +5,7 @@ those words. The exception is a database that is only locked for a while.
 """
 
 import os
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
@@ -39,17 +39,6 @@ _ADVICE: Final = {
 }
 """Maps each database error code to advice for its most likely cause."""
 
-_START_FIRST: Final = "start the node first, or set GOSSIP_DATA_DIR and PORT as the node has them"
-_FOREIGN: Final = "run this as the user that runs the node"
-_READ_ADVICE: Final = {
-    "SQLITE_BUSY": "; another process is writing to it, try again",
-    "SQLITE_READONLY": f"; {_FOREIGN}",
-    "SQLITE_ERROR": "; start the node first, which brings the tables up to date",
-    "42P01": "; run `python manage.py migrate` first",
-    "42703": "; run `python manage.py migrate` first",
-}
-"""The advice of `read_error`, whose wording is part of the HTTP API."""
-
 
 def database_error(alias: str, problem: object) -> ConfigurationError:
     """Return a one-line error with the database's name, the problem and any known remedy."""
@@ -65,7 +54,8 @@ def database_error(alias: str, problem: object) -> ConfigurationError:
 
 def diagnosis(alias: str, problem: object) -> str:
     """Return the cause of a database error in one line, followed by its remedy if one is known."""
-    cause, advice = _one_line(problem), _for_code(_ADVICE, error_code(problem))
+    cause, code = _one_line(problem), error_code(problem)
+    advice = next((text for known, text in _ADVICE.items() if code.startswith(known)), "")
     if _cannot_connect(alias, problem):
         # The driver puts the address before the cause, and its own hints on the following lines.
         cause = str(problem).partition("\n")[0].rpartition("failed: ")[2]
@@ -76,24 +66,8 @@ def diagnosis(alias: str, problem: object) -> str:
     return f"{cause.rstrip('.')}. {advice}" if advice else cause
 
 
-def read_error(alias: str, problem: object) -> ConfigurationError:
-    """Return the error for a failed read of keys.
-
-    While the worker is down, this text becomes the `message` of an HTTP response. Programs may
-    compare that message, so its wording must not change.
-    """
-    if (code := error_code(problem)) != "SQLITE_CANTOPEN":
-        return _refusal(alias, _one_line(problem) + _for_code(_READ_ADVICE, code))
-    if _is_forbidden(alias):
-        return _refusal(alias, f"it is not open to you; {_FOREIGN}")
-    migrate = "run `manage.py migrate` or " if alias == DEFAULT_DB_ALIAS else ""
-    return _refusal(alias, f"there is none; {migrate}{_START_FIRST}")
-
-
 @contextmanager
-def explaining_errors(
-    alias: str, explain: Callable[[str, object], ConfigurationError] = database_error
-) -> Iterator[None]:
+def explaining_errors(alias: str) -> Iterator[None]:
     """Convert database errors in the block to a one-line `ConfigurationError`.
 
     After an error, this closes the connection, because it may be broken.
@@ -102,7 +76,7 @@ def explaining_errors(
         yield
     except DatabaseFailure as error:
         connections[alias].close()
-        raise explain(alias, error) from error
+        raise database_error(alias, error) from error
 
 
 def open_error(alias: str) -> ConfigurationError:
@@ -131,10 +105,6 @@ def _cannot_connect(alias: str, problem: object) -> bool:
     # The PostgreSQL driver's errors have no code if it couldn't reach the server or log in.
     is_server = connections[alias].vendor == "postgresql"
     return is_server and isinstance(problem, OperationalError) and not error_code(problem)
-
-
-def _for_code(advice: Mapping[str, str], code: str) -> str:
-    return next((text for known, text in advice.items() if code.startswith(known)), "")
 
 
 def _one_line(problem: object) -> str:

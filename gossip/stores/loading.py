@@ -5,7 +5,7 @@ query the database close the thread's connection, and raise a one-line `Configur
 database can't be read or an entry's row is damaged.
 """
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from itertools import takewhile
 from pathlib import Path
@@ -15,7 +15,6 @@ from django.db import Error as DatabaseFailure
 from django.db import connections, transaction
 from msgspec.structs import replace
 
-from gossip.core.errors import ConfigurationError
 from gossip.core.events import Restored
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
@@ -25,7 +24,7 @@ from gossip.models import HistoryRow, NodeRow, PeerRow
 from gossip.runtime.history import Record
 from gossip.runtime.interfaces import TagTable
 from gossip.stores.damage import damaged_keys, note_repairs, quarantine, repair_index
-from gossip.stores.errors import database_error, explaining_errors, read_error
+from gossip.stores.errors import database_error, explaining_errors
 from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of, restored_entry
 from gossip.stores.row_scan import LocatedRow, select_after, select_keys, select_rows
 from gossip.stores.rows import PEER_COLUMNS, peer_from_row
@@ -76,7 +75,7 @@ def contents(*, alias: str = "default") -> Contents:
 
     The connection stays open.
     """
-    with explaining_errors(alias, read_error):
+    with explaining_errors(alias):
         if "gossip_peer" not in table_names(alias):
             return Contents()
         with connections[alias].cursor() as cursor:
@@ -167,7 +166,7 @@ def load_entries(
 
 def load_entry(key: str, *, alias: str = "default") -> Entry | None:
     """Return the entry of this key, which may be a tombstone. The connection stays open."""
-    with explaining_errors(alias, read_error):
+    with explaining_errors(alias):
         return next((_entry(row, alias) for _, row in select_keys(alias, [key])), None)
 
 
@@ -259,7 +258,7 @@ def _intact_after(
 
 
 def _batch(prefix: str, after: str, most: int, size: int, alias: str) -> tuple[Entry, ...]:
-    with _reading(alias, read_error):
+    with _reading(alias):
         # SQLite seeks to only one of the two bounds, so make both as high as possible.
         clauses = "WHERE key >= %s AND key > %s ORDER BY key"
         rows = select_rows(alias, clauses, (max(prefix, after), after), most, size=size)
@@ -272,20 +271,18 @@ def _entry(row: Row, alias: str) -> Entry:
     try:
         return entry_from_row(row)
     except RowDamaged as damage:
-        raise read_error(
+        raise database_error(
             alias,
-            f"the row of key {key_of(row)!r} is damaged ({damage}); restart the node, which then"
-            " fetches the key from its peers",
+            f"the row of key {key_of(row)!r} is damaged ({damage}). Restart the node, so that it"
+            " downloads the key from its peers.",
         ) from damage
 
 
 @contextmanager
-def _reading(
-    alias: str, explain: Callable[[str, object], ConfigurationError] = database_error
-) -> Iterator[None]:
+def _reading(alias: str) -> Iterator[None]:
     try:
         yield
     except (DatabaseFailure, ValueError) as error:
-        raise explain(alias, error) from error
+        raise database_error(alias, error) from error
     finally:
         connections[alias].close()

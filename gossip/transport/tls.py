@@ -12,7 +12,7 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from gossip.conf.followed_files import POLL_INTERVAL, WatchedFiles
+from gossip.conf.followed_files import POLL_INTERVAL, WatchedFiles, file_error, unreadable
 from gossip.core.errors import ConfigurationError
 from gossip.core.health import Problem
 from gossip.runtime.problems import register_problems, unregister_problems
@@ -34,52 +34,25 @@ WARN_BEFORE: Final = timedelta(days=30)
 """The health check doesn't warn about a certificate's expiry until it is at most this far away."""
 
 _NO_KEY: Final = (
-    "there is no key without a password (PEM) in it",
-    (
-        "Set GOSSIP_TLS_KEY_FILE to the certificate's private key, in PEM format. To remove a"
-        " password from a key, use `openssl pkey`."
-    ),
+    "The file contains no private key, or the key has a password. Set GOSSIP_TLS_KEY_FILE to a PEM"
+    " file in the UTF-8 encoding. To remove a password, use `openssl pkey`."
 )
 _OTHER_KEY: Final = (
-    "the key does not belong to the certificate",
-    (
-        "Set GOSSIP_TLS_KEY_FILE to the private key with which the certificate in"
-        " GOSSIP_TLS_CERT_FILE was created."
-    ),
+    "The key doesn't belong to the certificate. Set GOSSIP_TLS_KEY_FILE to the private key with"
+    " which the certificate was created."
 )
 _KEY_FAULTS: Final = {
     "KEY_VALUES_MISMATCH": _OTHER_KEY,
     "NO_CERTIFICATE_ASSIGNED": _OTHER_KEY,
-    "EE_KEY_TOO_SMALL": (
-        "the key is too short",
-        "Create a new key and certificate. An RSA key needs at least 2,048 bits.",
-    ),
+    "EE_KEY_TOO_SMALL": "The key is too short. Use an RSA key of at least 2,048 bits.",
 }
-"""The fault and its remedy, for each of OpenSSL's reasons to reject a private key."""
+"""The message for each of OpenSSL's reasons to reject a private key."""
 _NO_CERTIFICATE: Final = (
-    "there is no certificate (PEM) in it",
-    "Use a file that contains the line -----BEGIN CERTIFICATE-----.",
+    "The file contains no certificate. Use a PEM file in the UTF-8 encoding, with the line"
+    " -----BEGIN CERTIFICATE-----."
 )
 
-
 _log = get_logger()
-
-
-class _UnusableFile(ConfigurationError):
-    """A certificate or key file can't be used.
-
-    The remedy is separate from the message, because the message can become part of the response
-    of `/readyz`, whose wording must not change.
-    """
-
-    def __init__(self, name: str, fault: str, remedy: str) -> None:
-        super().__init__(f"{name}: {fault}")
-        self.remedy = remedy
-
-
-def _unreadable(name: str, error: OSError) -> _UnusableFile:
-    remedy = "Check the path, and that the user who runs the node may read the file."
-    return _UnusableFile(name, f"it cannot be read ({error.strerror})", remedy)
 
 
 class _Validity(NamedTuple):
@@ -146,16 +119,13 @@ class FollowedTls:
         """
         self._name = name
         self._in_use: _Loaded | None = None
-        try:
-            self._files = WatchedFiles([path for path in paths if path], partial(self._renew, load))
-        except _UnusableFile as error:
-            raise ConfigurationError(f"{error}. {error.remedy}") from None
+        self._files = WatchedFiles([path for path in paths if path], partial(self._renew, load))
 
     def _renew(self, load: Callable[[], _Loaded]) -> _Loaded:
         """Load the files, unless that would replace a valid certificate by an invalid one."""
         new = load()
         if self._in_use is not None and self._in_use.is_valid and not new.is_valid:
-            raise ConfigurationError(f"{self._name}: {new.warning}")
+            raise ConfigurationError(f"{self._name}: {new.warning}.")
         self._in_use = new
         return new
 
@@ -185,7 +155,7 @@ class FollowedTls:
                 problems = set(self.problems())
                 for problem in sorted(problems - logged):
                     advice = "Correct or replace the file. The node reloads it automatically."
-                    _log.warning("tls_problem", detail=f"{problem}. {advice}")
+                    _log.warning("tls_problem", detail=f"{problem.removesuffix('.')}. {advice}")
                 logged = problems
                 await asyncio.sleep(POLL_INTERVAL)
         finally:
@@ -245,9 +215,9 @@ def _load_for_server(certificate: Path, key: Path | None) -> _Loaded:
         context.load_cert_chain(certificate, key, password="")
     except ssl.SSLError as error:
         _refuse_wrong_order(certificate, certificate_name)
-        raise _UnusableFile(key_name, *_KEY_FAULTS.get(error.reason, _NO_KEY)) from None
+        raise file_error(key_name, _KEY_FAULTS.get(error.reason, _NO_KEY)) from None
     except OSError as error:
-        raise _unreadable(key_name, error) from None
+        raise file_error(key_name, unreadable(error)) from None
     return _Loaded(context, _chain(certificate))
 
 
@@ -300,9 +270,8 @@ def _refuse_wrong_order(file: Path, name: str) -> None:
     with suppress(OSError, ValueError, x509.InvalidVersion):
         first, *others = x509.load_pem_x509_certificates(file.read_bytes())
         if any(each.issuer == first.subject != each.subject for each in others):
-            why = "its certificates are in the wrong order; put the node's own first"
-            remedy = "The certificates of its issuers must follow it."
-            raise _UnusableFile(name, why, remedy) from None
+            why = "Its certificates are in the wrong order. Put the node's own certificate first."
+            raise file_error(name, why) from None
 
 
 def _longest_validity(context: ssl.SSLContext) -> _Validity | None:
@@ -326,14 +295,14 @@ def _read_certificates(file: Path, name: str) -> ssl.SSLContext:
         context = ssl.create_default_context(cafile=file)
     except ssl.SSLError as error:
         if error.reason != "NO_CERTIFICATE_OR_CRL_FOUND":
-            remedy = "Copy the file again from its source, with all its lines."
-            raise _UnusableFile(name, "a certificate in it is damaged", remedy) from None
-        raise _UnusableFile(name, *_NO_CERTIFICATE) from None
+            why = "A certificate in the file is damaged. Copy the whole file again from its source."
+            raise file_error(name, why) from None
+        raise file_error(name, _NO_CERTIFICATE) from None
     except OSError as error:
-        raise _unreadable(name, error) from None
+        raise file_error(name, unreadable(error)) from None
     if not context.cert_store_stats()["x509"]:
         # The file has only revocation lists.
-        raise _UnusableFile(name, *_NO_CERTIFICATE)
+        raise file_error(name, _NO_CERTIFICATE)
     return context
 
 
@@ -344,10 +313,10 @@ def _load_client_certificate(certificate: Path, context: ssl.SSLContext) -> None
         context.load_cert_chain(certificate, password="")
     except ssl.SSLError:
         _refuse_wrong_order(certificate, name)
-        raise _UnusableFile(
-            name,
-            "it must hold a certificate and its key, without a password (PEM)",
-            "Combine the two files, for example with `cat node.crt node.key > client.pem`.",
-        ) from None
+        why = (
+            "The file must contain a certificate and its key, without a password. Combine them in"
+            " one PEM file in the UTF-8 encoding, as in `cat node.crt node.key > client.pem`."
+        )
+        raise file_error(name, why) from None
     except OSError as error:
-        raise _unreadable(name, error) from None
+        raise file_error(name, unreadable(error)) from None

@@ -123,7 +123,7 @@ NO_KEYS = [
     (f"{OLD}{NEW}\n", "Line 1 isn't a valid cluster key"),
     (
         f"# ours{NEW}\n",
-        "The file has no usable cluster key, because line 1 has a key that is joined to a comment",
+        "The key on line 1 is ignored, because it is part of a comment",
     ),
     (f"{OLD} {NEW}", "Line 1 isn't a valid cluster key"),
     (f"key={OLD}", "Line 1 isn't a valid cluster key"),
@@ -155,7 +155,7 @@ NO_MEMBERS = [
     (NODE_KEY, "Line 1 isn't a node ID"),
     (
         f"# ours0x{OTHER_KEY} {NODE_KEY}",
-        "The file has no usable member, because line 1 has a member that is joined to a comment",
+        "The member on line 1 is ignored, because it is part of a comment",
     ),
     (f"node-1 {NODE_KEY}0", "Line 1 isn't a node ID"),
     (f"node-1 {NODE_KEY}node-2 {NODE_KEY}", "Line 1 isn't a node ID"),
@@ -241,8 +241,8 @@ def test_key_or_member_appended_to_comment_line_is_ignored_with_warning(
     for files in running, operator.start():
         assert files.latest() == before
         assert [problem.partition(" that is joined")[0] for problem in files.problems] == [
-            f"admission-files: GOSSIP_CLUSTER_KEYS_FILE: {line} has a key",
-            f"admission-files: GOSSIP_MEMBERS_FILE: {line} has a member",
+            f"admission-files: GOSSIP_CLUSTER_KEYS_FILE: The key on {line} is ignored",
+            f"admission-files: GOSSIP_MEMBERS_FILE: The member on {line} is ignored",
         ]
         assert NEW[-20:] not in files.problems[0]
 
@@ -307,8 +307,8 @@ def test_last_valid_cluster_keys_stay_in_use_if_keys_file_becomes_invalid(
     assert changed.keys == (key(OLD),)
     assert changed.members == {("node-1", NODE_KEY)}
     [problem] = files.problems
-    assert problem.startswith(f"admission-files: GOSSIP_CLUSTER_KEYS_FILE={operator.keys}: ")
-    assert problem.endswith("; what it held before stays in force")
+    assert problem.startswith(f"admission-files: GOSSIP_CLUSTER_KEYS_FILE={operator.keys} can't be")
+    assert problem.endswith(". The node keeps using the previous contents.")
     assert files.poll() is None
     assert files.problems == (problem,)
 
@@ -317,7 +317,7 @@ def test_last_valid_cluster_keys_stay_in_use_if_keys_file_becomes_invalid(
     assert files.problems == ()
 
 
-def test_health_reason_for_invalid_keys_file_keeps_wording_used_by_readyz(
+def test_health_reason_for_invalid_keys_file_repeats_startup_error_without_file_content(
     operator: Operator,
 ) -> None:
     operator.writes_keys(OLD)
@@ -325,10 +325,8 @@ def test_health_reason_for_invalid_keys_file_keeps_wording_used_by_readyz(
     operator.writes_keys("a password")
     files.latest()
     [problem] = files.problems
-    assert problem == (
-        f"admission-files: GOSSIP_CLUSTER_KEYS_FILE={operator.keys}: line 1 is no whole key as"
-        " `manage.py gossip key` prints it; what it held before stays in force"
-    )
+    assert problem.startswith(f"admission-files: {operator.refusal()}")
+    assert "password" not in problem
 
 
 def test_keys_file_can_be_reread_on_demand_and_last_valid_keys_are_kept(operator: Operator) -> None:

@@ -6,12 +6,12 @@ import pytest
 from django.db import OperationalError, connections
 
 from gossip.core.errors import ConfigurationError
-from gossip.stores.errors import database_error, diagnosis, explaining_errors, read_error
+from gossip.stores.errors import database_error, diagnosis, explaining_errors
 from tests.gossip.stores.databases import database_on
 from tests.gossip.stores.driver_errors import django_error
 
 CANNOT_OPEN = django_error("SQLITE_CANTOPEN")
-FORBIDDEN = [(database_error, "you don't have permission"), (read_error, "it is not open to you")]
+FORBIDDEN = "you don't have permission"
 
 
 def test_full_disk_error_includes_directory(empty, file):
@@ -26,49 +26,40 @@ def test_locked_database_error_suggests_retry(empty, file):
     assert message.startswith(f"the database {file} is locked by another process")
 
 
-@pytest.mark.parametrize(("explain", "reason"), FORBIDDEN)
-def test_existing_file_that_cannot_be_opened_is_reported_as_forbidden(empty, file, explain, reason):
+def test_existing_file_that_cannot_be_opened_is_reported_as_forbidden(empty, file):
     file.touch()
-    assert reason in str(explain(empty, CANNOT_OPEN))
+    assert FORBIDDEN in str(database_error(empty, CANNOT_OPEN))
 
 
-@pytest.mark.parametrize(("explain", "reason"), FORBIDDEN)
-def test_inaccessible_directory_is_reported_as_forbidden(empty, file, monkeypatch, explain, reason):
+def test_inaccessible_directory_is_reported_as_forbidden(empty, file, monkeypatch):
     # Root ignores permissions, so simulate a directory that belongs to another user.
     monkeypatch.setattr(os, "access", lambda path, mode: path == file.parent and mode == os.F_OK)
-    assert reason in str(explain(empty, CANNOT_OPEN))
+    assert FORBIDDEN in str(database_error(empty, CANNOT_OPEN))
 
 
 @pytest.mark.parametrize("name", ["gossip.sqlite3", "missing/gossip.sqlite3"])
-@pytest.mark.parametrize(
-    ("explain", "reason"),
-    [
-        (database_error, "the file doesn't exist. To create it, start the node first"),
-        (read_error, "there is none; start the node first"),
-    ],
-)
-def test_missing_file_is_reported_as_missing(empty, tmp_path, name, explain, reason):
+def test_missing_file_is_reported_as_missing(empty, tmp_path, name):
     connections[empty].settings_dict["NAME"] = tmp_path / name
-    assert reason in str(explain(empty, CANNOT_OPEN))
+    reason = "the file doesn't exist. To create it, start the node first"
+    assert reason in str(database_error(empty, CANNOT_OPEN))
 
 
-@pytest.mark.parametrize("explain", [database_error, read_error])
-def test_missing_default_database_error_suggests_migrate(file, monkeypatch, explain):
+def test_missing_default_database_error_suggests_migrate(file, monkeypatch):
     monkeypatch.setitem(connections["default"].settings_dict, "NAME", file)
-    assert "run `manage.py migrate` or start" in str(explain("default", CANNOT_OPEN))
+    assert "run `manage.py migrate` or start" in str(database_error("default", CANNOT_OPEN))
 
 
 @pytest.mark.parametrize(
-    ("explain", "code", "ending"),
+    ("code", "ending"),
     [
-        (database_error, "SQLITE_IOERR_READ", ". Check the disk and the system log for errors."),
-        (database_error, "SQLITE_CONSTRAINT", ""),
-        (read_error, "SQLITE_BUSY", "; another process is writing to it, try again"),
-        (read_error, "SQLITE_CONSTRAINT", ""),
+        ("SQLITE_IOERR_READ", ". Check the disk and the system log for errors."),
+        ("SQLITE_CONSTRAINT", ""),
     ],
 )
-def test_error_ends_with_advice_for_code(empty, explain, code, ending):
-    assert str(explain(empty, django_error(code))).endswith(f"cannot be used: it failed{ending}")
+def test_error_ends_with_advice_for_code(empty, code, ending):
+    assert str(database_error(empty, django_error(code))).endswith(
+        f"cannot be used: it failed{ending}"
+    )
 
 
 @pytest.mark.parametrize(

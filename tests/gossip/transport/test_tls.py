@@ -107,12 +107,12 @@ async def test_certificate_trusted_by_ca_file_must_match_host_name(own: Path) ->
 @pytest.mark.parametrize(
     ("content", "fault"),
     [
-        (None, "it cannot be read (No such file or directory)"),
-        ("", "there is no certificate (PEM) in it"),
-        ("no certificate", "there is no certificate (PEM) in it"),
-        ("{key}", "there is no certificate (PEM) in it"),
-        ("{revocations}", "there is no certificate (PEM) in it"),
-        ("{whole}{damaged}", "a certificate in it is damaged"),
+        (None, "The file can't be read (No such file or directory)"),
+        ("", "The file contains no certificate"),
+        ("no certificate", "The file contains no certificate"),
+        ("{key}", "The file contains no certificate"),
+        ("{revocations}", "The file contains no certificate"),
+        ("{whole}{damaged}", "A certificate in the file is damaged"),
     ],
 )
 def test_ca_file_without_valid_certificates_is_rejected(
@@ -130,7 +130,7 @@ def test_ca_file_without_valid_certificates_is_rejected(
         file.write_text(content.format(**parts))
     with pytest.raises(ConfigurationError) as refused:
         PeerTls(file)
-    assert str(refused.value).startswith(f"GOSSIP_CA_FILE={file}: {fault}. ")
+    assert str(refused.value).startswith(f"GOSSIP_CA_FILE={file} can't be used. {fault}. ")
 
 
 def test_client_certificate_requires_matching_unencrypted_key(
@@ -144,14 +144,16 @@ def test_client_certificate_requires_matching_unencrypted_key(
         serialization.BestAvailableEncryption(b"a password"),
     )
     file = tmp_path / "node.pem"
-    fault = "it cannot be read (No such file or directory)"
+    fault = "The file can't be read (No such file or directory)"
     for before in (None, "", another, locked.decode()):
         if before is not None:
             file.write_text(before + mark + certificate)
-            fault = "it must hold a certificate and its key, without a password (PEM)"
+            fault = "The file must contain a certificate and its key, without a password"
         with pytest.raises(ConfigurationError) as refused:
             PeerTls(certificate=file)
-        assert str(refused.value).startswith(f"GOSSIP_CLIENT_CERT_FILE={file}: {fault}. ")
+        assert str(refused.value).startswith(
+            f"GOSSIP_CLIENT_CERT_FILE={file} can't be used. {fault}. "
+        )
 
 
 # Renewal and expiry

@@ -56,10 +56,9 @@ def settings_page(page: str) -> str:
 
 def env_example(text: str) -> str:
     """Return `.env.example` with its introduction, followed by each variable and its default."""
-    lines = [text.partition("\n\n")[0], ""]
-    for variable in VARIABLES:
-        lines.append(f"#{variable.name}={variable.default.replace('<PORT>', str(DEFAULT_PORT))}")
-    return "\n".join(lines) + "\n"
+    introduction = text.partition("\n\n")[0]
+    lines = "".join(f"#{variable.name}={variable.default}\n" for variable in VARIABLES)
+    return f"{introduction}\n\n{lines.replace('<PORT>', str(DEFAULT_PORT))}"
 
 
 GENERATORS: Final[dict[str, Callable[[str], str]]] = {

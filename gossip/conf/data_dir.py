@@ -135,12 +135,12 @@ def warn_of_port_in_dotenv(environ: Mapping[str, str]) -> None:
     the settings can call `load_dotenv()`, which doesn't replace a variable that is already set. The
     server therefore ignores the port in the file, while commands such as `shell` use it.
     """
-    in_file = dotenv_assignments(Path())
-    if not text_of(in_file, "PORT") or "GOSSIP_DATA_DIR" in in_file:
-        return
     # Skip the warning if `PORT` can't be parsed, as with `PORT=${WEB_PORT}`. We then can't tell
-    # which directory the other commands will use.
+    # which directory the other commands will use. `unread_dotenv` reports an undecodable file.
     with suppress(ConfigurationError):
+        in_file = dotenv_assignments(Path())
+        if not text_of(in_file, "PORT") or "GOSSIP_DATA_DIR" in in_file:
+            return
         their_port, our_port = FIELDS["port"].read(in_file), FIELDS["port"].read(environ)
         default = FIELDS["data_dir"].read({}, our_port)
         ours = Path(environ.get(BORROWED_DIR.format(port=our_port), default))

@@ -1,13 +1,13 @@
 """Finds the node's variables in a `.env` file, to warn that the node doesn't load that file."""
 
-import codecs
 import re
 from collections.abc import Mapping
-from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from gossip.conf.variables import CLIENT_VARIABLES
+from gossip.core.errors import ConfigurationError
+from gossip.stores.files import NOT_UTF8, decoded
 
 _ASSIGNMENT: Final = re.compile(
     r"^[ \t]*(?:export[ \t]+)?(GOSSIP_\w{1,60}|PORT)[ \t]*=[ \t]*([^\s#]+)", re.MULTILINE
@@ -20,25 +20,30 @@ def dotenv_assignments(cwd: Path) -> dict[str, str]:
     """Return `PORT` and the `GOSSIP_` variables in `.env`, with the first word of each value.
 
     This is only accurate enough for warnings. The node never takes its settings from that file.
+    Raises `ConfigurationError` if the file isn't UTF-8.
     """
-    text = ""
-    # Read only a regular file. `.env` may also be a virtual environment's directory, or a named
-    # pipe, which would block.
-    with suppress(OSError):
-        if (file := cwd / ".env").is_file():
-            with file.open("rb") as opened:
-                data = opened.read(_DOTENV_BYTES)
-            is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-            # A UTF-16 file may have no byte-order mark. Removing the zero bytes makes its ASCII
-            # variable names readable anyway.
-            text = data.decode("utf-16" if is_wide else "utf-8-sig", "replace").replace("\0", "")
-    return dict(_ASSIGNMENT.findall(text))
+    file = cwd / ".env"
+    try:
+        # Read only a regular file. `.env` may also be a virtual environment's directory, or a named
+        # pipe, which would block.
+        if not file.is_file():
+            return {}
+        with file.open("rb") as opened:
+            return dict(_ASSIGNMENT.findall(decoded(opened.read(_DOTENV_BYTES))))
+    except OSError:
+        return {}
+    except UnicodeError:
+        raise ConfigurationError(f"Can't check .env for settings, because it {NOT_UTF8}") from None
 
 
 def unread_dotenv(environ: Mapping[str, str], cwd: Path) -> str | None:
     """Return a warning if `.env` sets `GOSSIP_` variables for the node that `environ` lacks."""
+    try:
+        in_file = dotenv_assignments(cwd)
+    except ConfigurationError as error:
+        return str(error)
     # Don't warn about `PORT`, which may be meant for another program.
-    names = sorted(dotenv_assignments(cwd).keys() - environ.keys() - CLIENT_VARIABLES - {"PORT"})
+    names = sorted(in_file.keys() - environ.keys() - CLIENT_VARIABLES - {"PORT"})
     if not names:
         return None
     listed = ", ".join(names[:4]) + (f" and {len(names) - 4} more" if names[4:] else "")

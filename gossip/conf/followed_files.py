@@ -6,7 +6,7 @@ from stat import S_ISREG
 from typing import Final, Generic, TypeVar
 
 from gossip.core.errors import ConfigurationError
-from gossip.utils.charsets import Undecodable, utf8
+from gossip.stores.files import NOT_UTF8, decoded
 from gossip.utils.redaction import named_file
 
 T = TypeVar("T")
@@ -127,6 +127,6 @@ def _text(path: Path) -> str:
             " points to the right file."
         )
     try:
-        return utf8(data).decode()
-    except Undecodable as error:
-        raise UnusableFile(f"The file can't be decoded, because {error}.") from None
+        return decoded(data)
+    except UnicodeError:
+        raise UnusableFile(f"The file {NOT_UTF8}") from None

@@ -4,8 +4,7 @@ import secrets
 
 from gossip.conf import NodeSettings
 from gossip.core.errors import ConfigurationError
-from gossip.stores.files import create_once
-from gossip.utils.charsets import Undecodable, utf8
+from gossip.stores.files import NOT_UTF8, create_once, decoded
 
 FILE_NAME = "secret_key"
 
@@ -26,17 +25,14 @@ def secret_key(settings: NodeSettings) -> str:
             if not settings.data_dir.is_dir():
                 return made
             create_once(path, f"{made}\n".encode())
-        key = utf8(path.read_bytes()).decode().strip()
+        key = decoded(path.read_bytes()).strip()
     except OSError as error:
         raise ConfigurationError(
             f"Can't read or create {path}, which stores Django's secret key ({error.strerror})."
             " Give the user who runs the node access to the data directory and that file."
         ) from error
-    except Undecodable as error:
-        raise ConfigurationError(
-            f"{path} should contain Django's secret key, but isn't valid UTF-8 text. Save it as"
-            " UTF-8."
-        ) from error
+    except UnicodeError:
+        raise ConfigurationError(f"Django's secret key in {path} {NOT_UTF8}") from None
     if not key:
         raise ConfigurationError(
             f"{path} is empty, but should contain Django's secret key. Delete the file, and the"

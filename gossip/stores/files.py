@@ -1,4 +1,4 @@
-"""File helpers: the data directory, `fsync`, atomic creation and private permissions."""
+"""File helpers: the data directory, decoding, `fsync`, atomic creation and private permissions."""
 
 import errno
 import fcntl
@@ -13,6 +13,8 @@ from gossip.core.errors import ConfigurationError
 
 NO_SPACE: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
 """The error numbers for a full disk and an exhausted disk quota."""
+NOT_UTF8: Final = "isn't encoded as UTF-8. Save it as UTF-8 text."
+"""The end of the message for a file that `decoded` rejects."""
 
 
 def prepare_directory(data_dir: Path) -> None:
@@ -52,6 +54,14 @@ def write_advice(
 ) -> str:
     """Return what to do about a failed write, which is `otherwise` unless the disk is full."""
     return "The disk is full, so free some space on it." if error.errno in NO_SPACE else otherwise
+
+
+def decoded(data: bytes) -> str:
+    """Decode the content of a UTF-8 text file. Raises `UnicodeError` for another encoding."""
+    # UTF-16 without a byte-order mark can be valid UTF-8, but has a zero byte in each ASCII letter.
+    if b"\0" in data:
+        raise UnicodeError
+    return data.decode("utf-8-sig")
 
 
 def sync(descriptor: int) -> None:

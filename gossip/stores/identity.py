@@ -16,9 +16,8 @@ from cryptography.hazmat.primitives.serialization import (
 from gossip.core.errors import ConfigurationError
 from gossip.core.limits import Limits
 from gossip.core.members.record import NodeKey, bound_id
-from gossip.stores.files import create_once, write_advice
+from gossip.stores.files import NOT_UTF8, create_once, decoded, write_advice
 from gossip.stores.location import KEY_FILE
-from gossip.utils.charsets import Undecodable, utf8
 from gossip.utils.redaction import named_file
 
 
@@ -74,12 +73,14 @@ def _from_state_file(path: Path, node_id: str | None, key: NodeKey) -> Identity:
 
 def _read_state_file(path: Path) -> _StateFile:
     try:
-        return msgspec.json.decode(utf8(path.read_bytes()), type=_StateFile)
+        return msgspec.json.decode(decoded(path.read_bytes()), type=_StateFile)
+    except UnicodeError:
+        raise ConfigurationError(f"{named_file('NODE_STATE_FILE', path)} {NOT_UTF8}") from None
     except OSError as error:
         problem = f"cannot be read ({error.strerror})"
     except msgspec.ValidationError as error:
         problem = f"has a missing or invalid field ({error})"
-    except (msgspec.DecodeError, Undecodable) as error:
+    except msgspec.DecodeError as error:
         problem = f"is not JSON ({error})"
     raise ConfigurationError(
         f"{named_file('NODE_STATE_FILE', path)} {problem}. Set NODE_STATE_FILE to a JSON file"
@@ -105,7 +106,9 @@ def _own_key(path: Path) -> Ed25519PrivateKey:
             create_once(path, key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
         # Read the file even after generating a key, because another process may have created the
         # file first.
-        pem = path.read_bytes()
+        pem = decoded(path.read_bytes())
+    except UnicodeError:
+        raise ConfigurationError(f"The node's private key {path} {NOT_UTF8}") from None
     except OSError as error:
         advice = write_advice(error, "Run the node as the user who owns the data directory.")
         raise ConfigurationError(
@@ -114,9 +117,9 @@ def _own_key(path: Path) -> Ed25519PrivateKey:
     return _parse_key(path, pem)
 
 
-def _parse_key(path: Path, pem: bytes) -> Ed25519PrivateKey:
+def _parse_key(path: Path, pem: str) -> Ed25519PrivateKey:
     try:
-        key = load_pem_private_key(utf8(pem), password=None)
+        key = load_pem_private_key(pem.encode(), password=None)
     except (ValueError, TypeError, UnsupportedAlgorithm):
         key = None
     if not isinstance(key, Ed25519PrivateKey):

@@ -104,8 +104,8 @@ AS_SAVED = {
 
 
 @pytest.mark.parametrize("layout", AS_SAVED.values(), ids=AS_SAVED)
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_files_accept_utf8_utf16_comments_and_blank_lines(
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
+def test_files_accept_byte_order_mark_comments_and_blank_lines(
     operator: Operator, layout: str, encoding: str
 ) -> None:
     operator.writes_keys(layout.format(NEW, OLD).encode(encoding))
@@ -128,7 +128,8 @@ NO_KEYS = [
     (f"{OLD} {NEW}", "Line 1 isn't a valid cluster key"),
     (f"key={OLD}", "Line 1 isn't a valid cluster key"),
     ("correct horse battery staple", "Line 1 isn't a valid cluster key"),
-    (f"{OLD}\n".encode() + b"\xff\n", "The file can't be decoded, because line 2 is not UTF-8"),
+    (f"{OLD}\n".encode() + b"\xff\n", "The file isn't encoded as UTF-8"),
+    *((OLD.encode(name), "The file isn't encoded as UTF-8") for name in ("utf-16", "utf-16-le")),
     (
         "\n".join(write_key(new_key()) for _ in range(MAX_KEYS + 1)),
         f"Line {MAX_KEYS + 1} exceeds the limit of {MAX_KEYS} cluster keys",

@@ -46,7 +46,7 @@ def test_example_node_env_file_has_valid_settings() -> None:
     }
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "cp1252"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 @pytest.mark.parametrize("end", ["\n", "\r\n"])
 def test_dotenv_warning_lists_only_variables_missing_from_environment(tmp_path, encoding, end):
     lines = [
@@ -58,13 +58,19 @@ def test_dotenv_warning_lists_only_variables_missing_from_environment(tmp_path, 
     assert "ignores GOSSIP_REGION, GOSSIP_TAGS in that file" in warning
 
 
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be", "cp1252"])
+def test_dotenv_in_other_encoding_causes_warning_about_encoding(tmp_path, encoding):
+    (tmp_path / ".env").write_text("GOSSIP_REGION=Süd\n", encoding)
+    assert "isn't encoded as UTF-8" in unread_dotenv({}, tmp_path)
+
+
 @pytest.mark.parametrize("make", [os.mkdir, os.mkfifo, lambda _: None])
 def test_no_warning_if_dotenv_is_directory_pipe_or_missing(tmp_path, make):
     make(tmp_path / ".env")
     assert unread_dotenv({}, tmp_path) is None
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 @pytest.mark.parametrize("value", ["Урал", "上海"])
 def test_dotenv_warning_detects_variable_with_non_latin_value(tmp_path, encoding, value):
     (tmp_path / ".env").write_text(f"GOSSIP_REGION={value}\n", encoding)

@@ -40,14 +40,18 @@ def test_secret_key_does_not_create_data_directory(tmp_path: Path) -> None:
     assert not absent.exists()
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_secret_key_file_may_be_utf8_or_utf16(tmp_path: Path, encoding: str) -> None:
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
+def test_secret_key_file_may_have_byte_order_mark(tmp_path: Path, encoding: str) -> None:
     (tmp_path / FILE_NAME).write_bytes(f"{'k' * 50}\r\n".encode(encoding))
     assert secret_key(settings(tmp_path)) == "k" * 50
 
 
+NOT_UTF8 = [b"\xe9", "key".encode("utf-16"), "key".encode("utf-16-le")]
+
+
 @pytest.mark.parametrize(
-    ("content", "problem"), [(b"", "is empty.* Delete the file"), (b"\xe9", "isn't valid UTF-8")]
+    ("content", "problem"),
+    [(b"", "is empty.* Delete the file"), *((text, "isn't encoded as UTF-8") for text in NOT_UTF8)],
 )
 def test_empty_or_undecodable_key_file_error_includes_file_name(
     tmp_path: Path, content: bytes, problem: str

@@ -127,7 +127,7 @@ def test_a_state_file_with_missing_or_invalid_fields_is_refused(
     assert "\n" not in str(refusal.value)
 
 
-@pytest.mark.parametrize("content", [b"", b"{", b"nodeId: a", b'{"nodeId": "\xff"}'])
+@pytest.mark.parametrize("content", [b"", b"{", b"nodeId: a"])
 def test_a_state_file_that_is_not_json_is_refused(tmp_path: Path, content: bytes) -> None:
     path = tmp_path / "state.json"
     path.write_bytes(content)
@@ -135,16 +135,26 @@ def test_a_state_file_that_is_not_json_is_refused(tmp_path: Path, content: bytes
         resolve(None, path, tmp_path)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_state_and_key_files_saved_on_windows_are_accepted(tmp_path: Path, encoding: str) -> None:
+def test_state_and_key_files_saved_on_windows_are_accepted(tmp_path: Path) -> None:
     path = tmp_path / "state.json"
-    path.write_bytes(json.dumps(GIVEN, indent=2).replace("\n", "\r\n").encode(encoding))
+    path.write_bytes(json.dumps(GIVEN, indent=2).replace("\n", "\r\n").encode("utf-8-sig"))
     assert resolve(None, path, tmp_path).node_id == GIVEN["nodeId"]
 
     made = resolve(None, None, tmp_path)
     pem = (tmp_path / KEY_FILE).read_text()
-    (tmp_path / KEY_FILE).write_bytes(pem.replace("\n", "\r\n").encode(encoding))
+    (tmp_path / KEY_FILE).write_bytes(pem.replace("\n", "\r\n").encode("utf-8-sig"))
     assert said(resolve(None, None, tmp_path)) == said(made)
+
+
+@pytest.mark.parametrize("name", ["state.json", KEY_FILE])
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be", "cp1252"])
+def test_state_or_key_file_in_other_encoding_is_refused(tmp_path, name, encoding) -> None:
+    state, file = tmp_path / "state.json", tmp_path / name
+    state.write_text(json.dumps(GIVEN))
+    resolve(None, state, tmp_path)
+    file.write_text(file.read_text() + "é", encoding)
+    with pytest.raises(ConfigurationError, match=f"{name} isn't encoded as UTF-8"):
+        resolve(None, state, tmp_path)
 
 
 def test_a_missing_state_file_is_refused(tmp_path: Path) -> None:

@@ -2,8 +2,8 @@
 
 Only constance imports this module. Each setting is stored under the cache key `constance/<NAME>`.
 A value is stored as plain JSON if that preserves the value and its type. Other values, such as a
-`Decimal`, are stored as strings in constance's own encoding. Releases up to 0.13.0 used that
-encoding for every value.
+`Decimal`, are stored as strings in constance's own encoding. 0.13.0 stores every value in that
+encoding, so reads accept both forms.
 """
 
 import json
@@ -26,7 +26,6 @@ from gossip.services.validation import checked_iterable
 from gossip.utils.log import get_logger
 from gossip.utils.process_detection import command_is_loading, site_is_preparing
 
-PREFIX: Final = CONSTANCE_PREFIX
 _ALIAS: Final = "gossip"
 _ENCODED: Final = '{"__type__"'
 """The prefix that identifies a string as the output of constance's `codecs.dumps`."""
@@ -69,7 +68,7 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
         default. If that default is mutable, the result contains a copy of it instead. Otherwise,
         one request could modify the object in `CONSTANCE_CONFIG` that later requests receive.
         """
-        names = {PREFIX + key: key for key in checked_iterable(keys)}
+        names = {CONSTANCE_PREFIX + key: key for key in checked_iterable(keys)}
         stored = _read(names)
         values = {}
         for name, key in names.items():
@@ -97,7 +96,7 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
         # that default on every read.
         if old is None and value is None:
             return
-        name = PREFIX + key
+        name = CONSTANCE_PREFIX + key
         try:
             _cache().set(name, _to_store(key, value), None)
         except services.EntryFault as fault:
@@ -134,7 +133,7 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
                     f"The stored value can't be decoded ({error!r:.200}), so the setting uses its"
                     " default. Save the setting again, or delete the key."
                 )
-                _log.error("constance_undecodable", key=PREFIX + key, detail=detail)
+                _log.error("constance_undecodable", key=CONSTANCE_PREFIX + key, detail=detail)
             return None
 
 
@@ -169,7 +168,7 @@ def _plain_value(key: str, data: Any) -> Any:
 
 def _to_store(key: str, value: object) -> Any:
     """Return the data to store for a setting, which is plain JSON if possible."""
-    text = _encoded(PREFIX + key, value)
+    text = _encoded(CONSTANCE_PREFIX + key, value)
     # Start from the value that constance would read back, in which a tuple has become a list and a
     # `TextChoices` member has become a string.
     wanted = codecs.loads(text)

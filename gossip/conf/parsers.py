@@ -85,6 +85,17 @@ class Parser(Generic[T_co]):
     allowed: str
 
 
+def _accepting(is_valid: Callable[[str], object], allowed: str) -> Parser[str]:
+    """Return a parser that accepts a string unchanged if `is_valid` returns a true value."""
+
+    def parse(text: str) -> str:
+        if not is_valid(text):
+            raise InvalidValue(text)
+        return text
+
+    return Parser(parse, allowed)
+
+
 def integer(low: int, high: int) -> Parser[int]:
     """Parse a decimal integer from `low` to `high`, inclusive."""
 
@@ -141,25 +152,16 @@ def choice(*words: str) -> Parser[str]:
 
 def line(limit: int) -> Parser[str]:
     """Accept a printable string of at most `limit` bytes in UTF-8."""
-
-    def parse(text: str) -> str:
-        # This also rejects undecodable bytes, which Python represents as unprintable surrogates.
-        if not text.isprintable() or len(text.encode()) > limit:
-            raise InvalidValue(text)
-        return text
-
-    return Parser(parse, f"a single line of printable text, at most {limit} bytes long")
+    # This also rejects undecodable bytes, which Python represents as unprintable surrogates.
+    return _accepting(
+        lambda text: text.isprintable() and len(text.encode()) <= limit,
+        f"a single line of printable text, at most {limit} bytes long",
+    )
 
 
 def secret(shortest: int) -> Parser[str]:
     """Accept any string of at least `shortest` characters."""
-
-    def parse(text: str) -> str:
-        if len(text) < shortest:
-            raise InvalidValue(text)
-        return text
-
-    return Parser(parse, f"at least {shortest} characters long")
+    return _accepting(lambda text: len(text) >= shortest, f"at least {shortest} characters long")
 
 
 def path() -> Parser[Path]:
@@ -310,15 +312,9 @@ def _url_problem(url: str, scheme: str, ending: str) -> str:
 
 
 def token() -> Parser[str]:
-    """A bearer token."""
-
-    def parse(text: str) -> str:
-        if not _TOKEN.fullmatch(text):
-            raise InvalidValue(text)
-        return text
-
-    return Parser(
-        parse,
+    """Accept a bearer token."""
+    return _accepting(
+        _TOKEN.fullmatch,
         "a token of letters, digits and '-._~+/', such as the output of `openssl rand -hex 24`",
     )
 
@@ -345,34 +341,22 @@ def password_problem(url: str) -> str:
 
 def name() -> Parser[str]:
     """Parse a name that is used as the prefix of Redis keys."""
-
-    def parse(text: str) -> str:
-        if not _NAME.fullmatch(text):
-            raise InvalidValue(text)
-        return text
-
-    return Parser(
-        parse,
+    return _accepting(
+        _NAME.fullmatch,
         "at most 64 characters long, and contain only ASCII letters, digits, '-', '_', '.' and ':'",
     )
 
 
 def label() -> Parser[str]:
     """Accept a short identifier that is sent to peers, such as the cluster name."""
-
-    def parse(text: str) -> str:
-        if not _LABEL.fullmatch(text):
-            raise InvalidValue(text)
-        return text
-
-    return Parser(
-        parse,
+    return _accepting(
+        _LABEL.fullmatch,
         "at most 64 characters long, and contain only ASCII letters, digits, '-', '_' and '.'",
     )
 
 
 def tags_parser() -> Parser[dict[str, str]]:
-    """Tags, as `name=value` pairs or as a JSON object."""
+    """Parse tags, as `name=value` pairs or as a JSON object."""
     return Parser(
         _parse_tags, "a list of tags such as role=web,zone=a, or a JSON object of strings"
     )

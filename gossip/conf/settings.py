@@ -389,7 +389,7 @@ class NodeSettings:
     )
     read_access: str | None = variable(
         "GOSSIP_READ_ACCESS",
-        parsers.optional(parsers.mapping({"open": "open", "token": "token"})),
+        parsers.optional(parsers.choice("open", "token")),
         "Who can read over HTTP. With `open`, anyone who can reach this node can read all data."
         " With `token`, `/gossip/health` needs a token too, and the node refuses to start without"
         " tokens.",

@@ -91,7 +91,7 @@ def entry_from_row(row: Row) -> Entry:
     if not _plainly_has_hash(value, value_hash):
         if value is None or not _has_hash(canonical, value, value_hash):
             raise RowDamaged("the value does not match its hash")
-        # Normalize numbers that an earlier release formatted differently. Values that pass
+        # Old rows may spell large numbers differently, so normalize them. Values that pass
         # `_plainly_has_hash` contain no such numbers, so they skip this step.
         value = respelled(value)
     entry = Entry(key, version, value, expires_at, timestamp, origin, signature, value_hash)

@@ -57,7 +57,7 @@ def atomic_migrations(alias: str) -> Iterator[None]:
     By default, Django records some migrations as applied only after committing them. A process that
     is killed in between leaves tables that the next process then fails to create.
 
-    Earlier releases may have left a database in that state. To recover from it, `fake_initial`
+    A stored database may already be in that state. To recover from it, `fake_initial`
     skips the existing tables of Django's apps, and `CreateModelIfMissing` skips ours.
     """
     connection = connections[alias]

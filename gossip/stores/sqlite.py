@@ -27,6 +27,7 @@ from weakref import WeakSet
 from django.db import connections
 
 from gossip.stores.files import keep_private
+from gossip.stores.full_disk import error_code
 from gossip.stores.pinned_file import connections_to, is_lost
 
 CHECKPOINT_PAGES: Final = 1_000
@@ -181,10 +182,8 @@ def may_have_committed(error: Exception) -> bool:
     If only the flush to disk failed, the whole transaction is in the write-ahead log, and SQLite
     may recover it later.
     """
-    cause = error.__cause__
-    return isinstance(cause, sqlite3.Error) and not getattr(
-        cause, "sqlite_errorname", ""
-    ).startswith(_NOT_COMMITTED)
+    is_from_sqlite = isinstance(error.__cause__, sqlite3.Error)
+    return is_from_sqlite and not error_code(error).startswith(_NOT_COMMITTED)
 
 
 def empty_log(driver: sqlite3.Connection) -> None:

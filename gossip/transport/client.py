@@ -3,6 +3,7 @@
 import asyncio
 import ipaddress
 import socket
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final, cast
 from urllib.parse import urlsplit
@@ -87,11 +88,9 @@ class SocketWire:
 
     async def send(self, frame: str | bytes) -> None:
         """Send a text or binary frame, waiting if the peer is slow. Do nothing if closed."""
-        try:
+        # Ignore the error, because `read_loop` reports the closed connection to the node.
+        with suppress(ConnectionClosed):
             await self._connection.send(frame)
-        except ConnectionClosed:
-            # Ignore the error, because `read_loop` reports the closed connection to the node.
-            return
 
     async def close(self, code: int, reason: str) -> None:
         """Close the connection gracefully, or abort it if that takes over `CLOSE_TIMEOUT`."""

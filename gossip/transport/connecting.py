@@ -30,12 +30,10 @@ class ConnectFailed(GossipError):
         # Sort the causes, so that the error message is the same in whichever order the addresses
         # were tried.
         different = sorted(set(causes))
-        more = (
-            [f"and {len(different) - _MAX_CAUSES} more causes"]
-            if len(different) > _MAX_CAUSES
-            else []
-        )
-        super().__init__("; ".join([*different[:_MAX_CAUSES], *more]))
+        shown, others = different[:_MAX_CAUSES], different[_MAX_CAUSES:]
+        if others:
+            shown.append(f"and {len(others)} more causes")
+        super().__init__("; ".join(shown))
         self.refused = refused
 
 

@@ -65,15 +65,12 @@ class HttpFetcher:
                 return await self._fetch(fetch, found, deadline)
         except TimeoutError as error:
             raise FetchRefused("timed out") from error
+        except ConnectFailed as error:
+            raise FetchRefused(str(error)) from error
 
     async def _fetch(self, fetch: Fetch, found: Candidates, deadline: asyncio.Timeout) -> bytes:
         url = urlsplit(without_final_dot(fetch.url))
-        try:
-            reader, writer = await connect_first(
-                found, place(fetch.url).port, partial(self._open, url)
-            )
-        except ConnectFailed as error:
-            raise FetchRefused(str(error)) from error
+        reader, writer = await connect_first(found, place(fetch.url).port, partial(self._open, url))
         try:
             async with AsyncExitStack() as slot:
                 chunks = _exchange(url, fetch.most, reader, writer)

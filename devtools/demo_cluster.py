@@ -235,7 +235,7 @@ def _supervise(cluster: DemoCluster, signals: Signals) -> None:
     deadline = time.monotonic() + START_TIMEOUT
     while not cluster.has_converged():
         if time.monotonic() > deadline:
-            raise ConfigurationError(f"not one cluster after {START_TIMEOUT:g} seconds")
+            raise ConfigurationError(f"The nodes didn't connect within {START_TIMEOUT:g} seconds.")
         signals.pause()
     cluster.standby.start()
     _print(_welcome(cluster))
@@ -258,16 +258,15 @@ def _welcome(cluster: DemoCluster) -> str:
     chosen = os.environ.get("DJANGO_SUPERUSER_PASSWORD")
     password = "in DJANGO_SUPERUSER_PASSWORD" if chosen else cluster.password
     return (
-        f"\nThey are one cluster. Their status pages:\n{pages}"
-        f"Node 3 is two web processes, a worker, pid {cluster.active.pid}, and one that stands by,"
+        f"\nThe cluster is running. The status pages:\n{pages}"
+        f"Node 3 is two web processes, a worker, pid {cluster.active.pid}, and a standby worker,"
         f" pid {cluster.standby.pid}.\n"
         f"Each has an admin at /admin/, with the user {cluster.user} and the password {password}\n"
         "Write at one node, and read at another:\n"
         f"  curl -X POST http://localhost:{one}/gossip/data -H 'Content-Type: application/json'"
         """ -d '{"key": "greeting", "value": "hello"}'\n"""
         f"  curl http://localhost:{last}/gossip/data/greeting\n"
-        "Kill any of them to see what the others make of it. Ctrl-C stops all and removes their"
-        " data."
+        "Kill a process to see how the others react. Ctrl-C stops them all and removes their data."
     )
 
 

@@ -42,10 +42,10 @@ This makes it less likely that a later commit has to wait for an automatic check
 """
 
 _FORKED: Final = (
-    "this process was forked while its parent had the file open, so SQLite would lose writes here:"
-    " run the node in a process of its own, with `manage.py rungossip --no-web`"
+    "this process was forked while its parent had the file open, so SQLite would lose writes here."
+    " Run the node in a process of its own, with `manage.py rungossip --no-web`."
 )
-_LOST: Final = "the file was deleted or replaced, and only a restart opens what is there now"
+_LOST: Final = "the file was deleted or replaced. Restart this process to open the new file."
 _NOT_COMMITTED: Final = ("SQLITE_FULL", "SQLITE_IOERR_WRITE", "SQLITE_BUSY")
 """Errors after which a commit has certainly failed, because SQLite wrote no commit marker."""
 

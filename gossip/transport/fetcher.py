@@ -78,7 +78,7 @@ class HttpFetcher:
         except h11.RemoteProtocolError as error:
             raise FetchRefused(f"not HTTP: {error}") from error
         except OSError as error:
-            raise FetchRefused(f"broke off: {error.strerror or error}") from error
+            raise FetchRefused(f"connection lost: {error.strerror or error}") from error
         finally:
             # Abort instead of closing gracefully. There is nothing left to send, and an
             # unresponsive peer must not keep the socket open.
@@ -163,6 +163,6 @@ def _check(head: h11.Response, limit: int) -> None:
     if media_type != b"application/json":
         raise FetchRefused(f"not JSON: {media_type!r}")
     if b"content-encoding" in headers:
-        raise FetchRefused("packed")
+        raise FetchRefused("the response is compressed")
     if int(headers.get(b"content-length", b"0")) > limit:
         raise FetchRefused(f"over {limit} bytes")

@@ -46,7 +46,7 @@ Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 def cause(error: Exception) -> str:
     """Describe a connection error briefly, without the details that vary between attempts."""
     if isinstance(error, ssl.SSLCertVerificationError):
-        hint = "; GOSSIP_CA_FILE can name its authority" if error.verify_code in _UNTRUSTED else ""
+        hint = "; its issuer isn't in GOSSIP_CA_FILE" if error.verify_code in _UNTRUSTED else ""
         return f"{error.verify_message}{hint}"
     if isinstance(error, ssl.SSLError) and error.reason:
         return f"TLS: {error.reason.lower().replace('_', ' ')}"

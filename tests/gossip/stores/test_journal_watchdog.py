@@ -72,7 +72,7 @@ async def test_hang_while_saving_peer_entries_is_reported(alias: str, file: Path
                 journal.store_entry(Entry("learned", 1, b"1"))
                 await until(lambda: journal.error is not None)
                 said, _, since = str(journal.error).rpartition(" ")
-                assert said == "the store has not answered since"
+                assert said == "the database has not responded since"
                 assert before <= datetime.fromisoformat(since) <= datetime.now(UTC)
             await until(lambda: journal.error is None)
             assert set(await stored(alias)) == {"learned"}

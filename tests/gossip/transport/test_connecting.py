@@ -165,7 +165,7 @@ def distrusted(monkeypatch: pytest.MonkeyPatch, file: Path) -> None:
         (
             distrusted,
             "peer.invalid",
-            "self-signed certificate; GOSSIP_CA_FILE can name its authority",
+            "self-signed certificate; its issuer isn't in GOSSIP_CA_FILE",
         ),
         (
             trusted,

@@ -113,7 +113,7 @@ async def test_fetch_does_not_follow_redirects() -> None:
     [
         (answer(BODY, media_type="text/html"), "not JSON"),
         (b"HTTP/1.1 200 OK\r\n\r\n" + BODY, "not JSON"),
-        (answer(BODY, "Content-Encoding: gzip"), "packed"),
+        (answer(BODY, "Content-Encoding: gzip"), "the response is compressed"),
         (b"", "not HTTP"),
         (b"220 mail.example ESMTP\r\n\r\n", "not HTTP"),
         (sized(BODY)[:-1], "not HTTP"),
@@ -194,7 +194,7 @@ async def test_connection_reset_is_reported_as_broken_off() -> None:
 
     async with await asyncio.start_server(reset, "127.0.0.1", 0) as server:
         port = server.sockets[0].getsockname()[1]
-        assert (await refusal(fetch(port))).startswith("broke off: ")
+        assert (await refusal(fetch(port))).startswith("connection lost: ")
 
 
 async def test_cancelled_fetch_closes_connection() -> None:

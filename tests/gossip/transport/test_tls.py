@@ -77,7 +77,7 @@ async def test_websocket_trusts_ca_file_and_system_authorities(known: Path, own:
 
 async def test_websocket_rejects_private_authority_without_ca_file(own: Path) -> None:
     async with peer(own) as port:
-        with pytest.raises(DialRefused, match="GOSSIP_CA_FILE can name its authority"):
+        with pytest.raises(DialRefused, match="its issuer isn't in GOSSIP_CA_FILE"):
             async with linked(leading_to(HERE), port, "own.example", tls=PeerTls()):
                 pass
 
@@ -93,7 +93,7 @@ async def test_fetch_trusts_ca_file_and_system_authorities(known: Path, own: Pat
 async def test_fetch_rejects_private_authority_without_ca_file(own: Path) -> None:
     async with http_peer(sized(b"{}"), tls=serving(own)) as there:
         url = f"https://own.example:{there.port}/"
-        with pytest.raises(FetchRefused, match="GOSSIP_CA_FILE can name its authority"):
+        with pytest.raises(FetchRefused, match="its issuer isn't in GOSSIP_CA_FILE"):
             await HttpFetcher(leading_to(HERE))(Fetch(url, loopback_allowed=True, most=100))
 
 

@@ -241,7 +241,7 @@ def test_key_or_member_appended_to_comment_line_is_ignored_with_warning(
     line = f"line {len(layout.splitlines())}"
     for files in running, operator.start():
         assert files.latest() == before
-        assert [problem.partition(" that is joined")[0] for problem in files.problems] == [
+        assert [problem.partition(", because")[0] for problem in files.problems] == [
             f"admission-files: GOSSIP_CLUSTER_KEYS_FILE: The key on {line} is ignored",
             f"admission-files: GOSSIP_MEMBERS_FILE: The member on {line} is ignored",
         ]

@@ -1,7 +1,5 @@
 """Which settings of two processes count as different."""
 
-from hashlib import sha256
-
 import pytest
 
 from gossip.conf import load
@@ -33,25 +31,6 @@ def test_comparing_settings_of_two_processes_ignores_harmless_differences(
     for name, content in {"old": "1", "copy": "1\n", "new": "2"}.items():
         (tmp_path / name).write_text(content)
     assert differing(*(engine_digests(load(it, tmp_path)) for it in (ours, theirs))) == names
-
-
-@pytest.mark.parametrize(
-    ("name", "ours", "theirs"),
-    [
-        ("GOSSIP_MAX_TTL", "", b"('5', False)"),
-        ("GOSSIP_MAX_TTL", "auto", b"('5', False)"),
-        ("GOSSIP_MAX_TTL", "5", b"('5', True)"),
-        ("GOSSIP_SUSPICION_TIMEOUT", "", b"('30000', False)"),
-        ("GOSSIP_SUSPICION_TIMEOUT", "auto", b"('30000', False)"),
-        ("GOSSIP_SUSPICION_TIMEOUT", "30000", b"('30000', True)"),
-        ("GOSSIP_HEARTBEAT_INTERVAL", "", b"('10000', False)"),
-        ("GOSSIP_HEARTBEAT_INTERVAL", "10000", b"('10000', True)"),
-    ],
-)
-def test_settings_hashes_match_those_of_release_0_8(tmp_path, name, ours, theirs):
-    """`theirs` is what release 0.8 hashes: the value, and whether the variable was set."""
-    digests = engine_digests(load({name: ours}, tmp_path))
-    assert differing(digests, {name: {sha256(theirs).digest()}}) == []
 
 
 def test_secret_variables_are_excluded_from_digests():

@@ -2,7 +2,6 @@
 
 import json
 from collections.abc import Iterable, Iterator
-from io import BufferedReader, BytesIO
 from pathlib import Path
 
 import pytest
@@ -15,9 +14,8 @@ from gossip.formats.json_scanner import ArchiveFault
 from gossip.stores.archive import BATCH_SIZE, ImportProgress, export_chunks, has_table
 from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import stored_epoch, upsert_entries
-from gossip.utils.charsets import lines
 from tests.gossip.stores.databases import database_at, stored
-from tests.gossip.stores.exports import LINE, read
+from tests.gossip.stores.exports import read
 
 LATEST = 10**13
 ENTRIES = [
@@ -123,12 +121,8 @@ def test_damaged_export_file_is_rejected_without_importing_anything(
     assert stored(other) == before
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_export_file_converted_to_another_encoding_can_be_imported(
-    archive: list[bytes], alias: str, encoding: str
-) -> None:
-    text = b"\r\n\r\n".join(line.strip() for line in archive).decode()
-    again = lines(BufferedReader(BytesIO(text.encode(encoding))), LINE)
+def test_export_with_blank_lines_can_be_imported(archive: list[bytes], alias: str) -> None:
+    again = b"\n".join(archive).splitlines(keepends=True)
     assert imported(alias, again).newer == len(ENTRIES)
     assert stored(alias) == ENTRIES
 

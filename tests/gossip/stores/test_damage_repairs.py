@@ -105,7 +105,7 @@ def test_import_preview_treats_damaged_row_as_missing(damaged):
 
 
 def test_reading_damaged_row_suggests_restart(damaged):
-    with pytest.raises(ConfigurationError, match=r"'app/key' is damaged .* restart the node"):
+    with pytest.raises(ConfigurationError, match=r"'app/key' is damaged .* Restart the node"):
         load_entry(ENTRY.key, alias=damaged)
 
 

@@ -18,8 +18,7 @@ def describe(mistake):
     try:
         mistake()
     except ClientError as error:
-        effect = getattr(error, "effect", None)
-        return {"class": type(error).__name__, "effect": effect, "key": error.key is not None}
+        return type(error).__name__, error.effect
     return None
 
 

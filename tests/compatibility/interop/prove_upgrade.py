@@ -1,17 +1,9 @@
-"""Check a rolling upgrade of real nodes from an earlier release, during writes and deletes.
+"""Check a rolling upgrade of real nodes from the last release, during writes and deletes.
 
 python -m tests.compatibility.interop.prove_upgrade
 
-Each seed selects a cluster. Seed 1 has 40 nodes of 0.5.0, with a cluster key. Seed 2 has 40 nodes
-of 0.3.0, which keeps only 18 connections in a cluster of that size and closes the rest. The
-upgraded nodes must not keep reconnecting to those nodes, and must form a full mesh once the last
-old node is gone.
-
-Seed 3 has 80 nodes of 0.6.0, which is too many for a full mesh. Seed 4 has five nodes of 0.7.0, and
-seed 5 has five of 0.8.0.
-
-Release 0.5.0 can't choose eager links, the connections used to forward entries. In 0.6.0, a
-bootstrap peer never refers a joining node to other members.
+Each seed selects a cluster with a cluster key. Seed 1 has 40 nodes, which must form a full mesh.
+Seed 2 has 80 nodes, which is too many for a full mesh, and seed 3 has five.
 """
 
 import random
@@ -23,18 +15,12 @@ from tempfile import TemporaryDirectory
 from gossip.core.limits import Limits
 from tests.compatibility.interop.upgrade_traffic import UpgradeTraffic
 from tests.support.nodes.cluster import Cluster, with_key
-from tests.support.nodes.earlier_releases import checkout, run_from
+from tests.support.nodes.earlier_releases import NEWEST_RELEASE, checkout, run_from
 from tests.support.proofs import proof
 from tests.support.waiting import eventually
 
-CLUSTERS = (
-    ("0.5.0", 40, True),
-    ("0.3.0", 40, False),
-    ("0.6.0", 80, True),
-    ("0.7.0", 5, True),
-    ("0.8.0", 5, True),
-)
-"""For each seed: the release, the number of nodes, and whether they use a cluster key."""
+SIZES = (40, 80, 5)
+"""The number of nodes for each seed."""
 WHOLE = "whole"
 CALM = 20.0
 """How many seconds to count connection attempts for, once half of the nodes are upgraded."""
@@ -47,7 +33,7 @@ PATIENCE = 120.0
 
 
 class Run(proof.Run, frozen=True, kw_only=True):
-    """The result of one seed, which chooses the release and the order of the nodes."""
+    """The result of one seed, which chooses the size of the cluster and the order of the nodes."""
 
     keys: int
     deletes: int
@@ -57,10 +43,10 @@ class Run(proof.Run, frozen=True, kw_only=True):
 def prove(seed: int, at: str) -> Run:
     """Run one seed."""
     began = time.monotonic()
-    release, size, keyed = CLUSTERS[(seed - 1) % len(CLUSTERS)]
+    size = SIZES[(seed - 1) % len(SIZES)]
     with TemporaryDirectory() as directory:
-        old = checkout(Path(directory, "code"), release)
-        nodes = Cluster(Path(directory), size, settings=with_key(Path(directory)) if keyed else {})
+        old = checkout(Path(directory, "code"), NEWEST_RELEASE)
+        nodes = Cluster(Path(directory), size, settings=with_key(Path(directory)))
         try:
             for place, node in enumerate(nodes):
                 node.settings["GOSSIP_BOOTSTRAP_PEERS"] = nodes.nodes[0].url
@@ -115,7 +101,5 @@ def _dials(nodes: Cluster) -> int:
 
 
 if __name__ == "__main__":
-    upgrade = proof.Proof(
-        "upgrade", prove, "gossip", "gossipnode", holds=WHOLE, seeds=len(CLUSTERS)
-    )
+    upgrade = proof.Proof("upgrade", prove, "gossip", "gossipnode", holds=WHOLE, seeds=len(SIZES))
     sys.exit(upgrade.main())

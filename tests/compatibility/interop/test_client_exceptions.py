@@ -1,4 +1,4 @@
-"""Clients and nodes of different releases agree on the exception for each error."""
+"""Clients and nodes of the current code and of the last release agree on each exception."""
 
 import json
 from contextlib import ExitStack
@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.child_process import ROOT, clean_environment, run_python
 from tests.support.nodes.cluster import Cluster, with_key
-from tests.support.nodes.earlier_releases import checkout, run_from
+from tests.support.nodes.earlier_releases import NEWEST_RELEASE, checkout, run_from
 
 pytestmark = pytest.mark.full
 
@@ -20,7 +20,6 @@ SETTINGS = {
     # The paused peer must stay a member while the write waits for its confirmation.
     "GOSSIP_SUSPICION_TIMEOUT": "60000",
 }
-RELEASES = ("0.8.0", "0.9.0")
 
 EXPECTED = {
     "read of missing key": None,
@@ -49,9 +48,8 @@ EXPECTED = {
 @pytest.fixture(scope="module")
 def code(tmp_path_factory):
     """The directory of each release's source code."""
-    directory = tmp_path_factory.mktemp("releases")
-    released = {release: checkout(directory / release, release) for release in RELEASES}
-    return released | {"current": ROOT}
+    released = checkout(tmp_path_factory.mktemp("released") / "code", NEWEST_RELEASE)
+    return {"released": released, "current": ROOT}
 
 
 @pytest.fixture(scope="module")
@@ -66,7 +64,7 @@ def clusters(tmp_path_factory, code):
                 cluster = Cluster(directory, 2, settings=SETTINGS | with_key(directory))
                 for client in cluster.clients:
                     client.token = TOKEN
-                if release in RELEASES:
+                if release == "released":
                     for node in cluster:
                         run_from(node, code[release])
                 stack.callback(cluster.kill)
@@ -79,33 +77,18 @@ def clusters(tmp_path_factory, code):
 
 
 def make_mistakes(client_code, cluster):
-    """Return the class and `effect` of each of this client's errors, and whether it has a key."""
+    """Return the class and `effect` of each of this client's errors."""
     node, peer = cluster
     program = Path(__file__).with_name("client_mistakes.py")
     env = clean_environment(PYTHONPATH=str(client_code))
     done = run_python(program, f"http://127.0.0.1:{node.port}", TOKEN, str(peer.pid), env=env)
     report = json.loads(done.stdout)
     assert Path(report["client"]).is_relative_to(client_code)
-    return report["errors"]
+    return {name: error and tuple(error) for name, error in report["errors"].items()}
 
 
-@pytest.mark.parametrize("release", RELEASES)
-def test_old_client_raises_same_exceptions_for_current_node_as_for_own_release(
-    code, clusters, release
-):
-    own = make_mistakes(code[release], clusters(release))
-    assert make_mistakes(code[release], clusters("current")) == own
-    assert {name: error and error["class"] for name, error in own.items()} == {
-        name: error and error[0] for name, error in EXPECTED.items()
-    }
-
-
-@pytest.mark.parametrize("release", [*RELEASES, "current"])
-def test_current_client_raises_right_exception_and_effect_for_each_release(clusters, release):
-    errors = make_mistakes(ROOT, clusters(release))
-    expected = dict(EXPECTED)
-    if release in RELEASES:
-        # Release 0.9.0 records this delete and 0.8.0 doesn't, but their responses are the same.
-        expected["delete of missing key"] = ("KeyMissing", "unknown")
-    found = {name: error and (error["class"], error["effect"]) for name, error in errors.items()}
-    assert found == expected
+@pytest.mark.parametrize(
+    ("client", "node"), [("current", "current"), ("current", "released"), ("released", "current")]
+)
+def test_client_raises_right_exception_and_effect_for_each_mistake(code, clusters, client, node):
+    assert make_mistakes(code[client], clusters(node)) == EXPECTED

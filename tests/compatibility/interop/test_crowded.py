@@ -1,4 +1,4 @@
-"""Nodes of several releases try to join through a bootstrap peer at its connection limit.
+"""A current or not yet upgraded node tries to join through a peer at its connection limit.
 
 The test fills that peer's connections with fake members.
 """
@@ -11,7 +11,7 @@ from gossip.core.members.sizes import CROWDED_DEGREE
 from tests.support.clients.node_client import dialed
 from tests.support.network.closed_port import CLOSED
 from tests.support.network.ports import free_port
-from tests.support.nodes.earlier_releases import checkout, run_from
+from tests.support.nodes.earlier_releases import NEWEST_RELEASE, checkout, run_from
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
@@ -25,7 +25,7 @@ overlay.SETTLED_AGE = float("inf")
 """
 
 
-@pytest.mark.parametrize("release", [None, "0.6.0", "0.3.0"])
+@pytest.mark.parametrize("release", [None, NEWEST_RELEASE])
 def test_new_node_stays_unready_while_bootstrap_peer_is_at_its_connection_limit(tmp_path, release):
     # Use long timeouts, because the fake members don't answer pings.
     patient = {"GOSSIP_SUSPICION_TIMEOUT": "300000", "GOSSIP_CLEANUP_TIMEOUT": "300000"}
@@ -41,8 +41,6 @@ def test_new_node_stays_unready_while_bootstrap_peer_is_at_its_connection_limit(
         settings["GOSSIP_PUBLIC_URL"] = f"ws://127.0.0.1:{CLOSED}/new/ws"
         newcomer = NodeProcess(free_port(), tmp_path / "new", settings=settings)
         run_from(newcomer, release and checkout(tmp_path / "code", release))
-        newcomer.data_dir.mkdir(mode=0o700)
-        (newcomer.data_dir / "gossip.sqlite3").touch()
         with ExitStack() as crowd:
             for number in range(CROWDED_DEGREE):
                 peer = crowd.enter_context(dialed(seed.port, f"member-{number}", reads=False))

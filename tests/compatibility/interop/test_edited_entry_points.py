@@ -7,14 +7,12 @@ import pytest
 from tests.support.child_process import ROOT
 from tests.support.clients.node_client import dialed
 from tests.support.network.ports import free_port
-from tests.support.nodes.earlier_releases import checkout, releases_since
+from tests.support.nodes.earlier_releases import NEWEST_RELEASE, checkout
 from tests.support.nodes.node_process import SERVERS, NodeProcess, started
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
-RELEASES = releases_since("0.7.0")
-"""The releases whose manual invites owners to edit the project."""
 KEPT_FILES = (
     "manage.py",
     *(f"gossipnode/{name}.py" for name in ("__init__", "settings", "asgi", "urls", "routing")),
@@ -25,9 +23,8 @@ urlpatterns.insert(0, path("own/", lambda request: JsonResponse({"own": True})))
 """
 
 
-@pytest.mark.parametrize("release", RELEASES)
-def test_node_runs_with_project_files_of_earlier_release(release, tmp_path):
-    old = checkout(tmp_path / "old", release)
+def test_node_runs_with_project_files_of_last_release(tmp_path):
+    old = checkout(tmp_path / "old", NEWEST_RELEASE)
     project = tmp_path / "project"
     shutil.copytree(
         ROOT / "gossipnode", project / "gossipnode", ignore=shutil.ignore_patterns("__pycache__")

@@ -1,10 +1,8 @@
-"""Tests for tags and messages in a cluster where two nodes support neither.
-
-One of those nodes runs an earlier release, and the other is a legacy node.
-"""
+"""Tests for tags and messages in a cluster with a legacy node, which supports neither."""
 
 import asyncio
 import json
+import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple
@@ -13,33 +11,33 @@ import httpx
 import pytest
 import pytest_asyncio
 
+from gossipnode.client import Client
 from tests.compatibility.interop.double.double import Double
 from tests.compatibility.interop.double.settings import Settings
 from tests.compatibility.interop.mixed import active, running, soon
 from tests.support.network.ports import free_ports
-from tests.support.nodes.earlier_releases import checkout, run_from
 from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.full, pytest.mark.asyncio(loop_scope="module")]
 
-FAULTS = 20
-"""The number of invalid frames after which the earlier release closes a connection."""
+MESSAGES = 20
+"""How many messages to send, so that a route through the legacy node can't go unnoticed."""
 
 
 class Mixed(NamedTuple):
     """The test cluster. `left` and `right` advertise no URL, so they can't connect directly."""
 
-    old: NodeProcess
     legacy: Double
     left: NodeProcess
     right: NodeProcess
     bridge: NodeProcess
-    """A current node that all the others can connect to. The fixture doesn't start it."""
+    """A node that all the others can connect to."""
 
     @property
     def nodes(self) -> list[NodeProcess]:
-        return [node for node in (self.old, self.left, self.right, self.bridge) if node.is_running]
+        return [self.left, self.right, self.bridge]
 
     def is_whole(self) -> bool:
         """Check that all members are active, and that all possible connections are open."""
@@ -78,24 +76,16 @@ class Mixed(NamedTuple):
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def mixed(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Mixed]:
     directory = tmp_path_factory.mktemp("mixed")
-    old, left, right, bridge = (NodeProcess(at, directory / f"node-{at}") for at in free_ports(4))
-    # Create the database file, because the system checks of Django 6.1 open it before the earlier
-    # release has created it.
-    old.data_dir.mkdir(mode=0o700)
-    (old.data_dir / "gossip.sqlite3").touch()
-    run_from(old, checkout(directory / "code", "0.1.0-format-2"))
-    for node in (left, right, bridge):
-        node.settings["GOSSIP_BOOTSTRAP_PEERS"] = old.url
+    left, right, bridge = (NodeProcess(at, directory / f"node-{at}") for at in free_ports(3))
+    for node in (left, right):
+        node.settings["GOSSIP_BOOTSTRAP_PEERS"] = bridge.url
     left.settings |= {"GOSSIP_PUBLIC_URL": "none", "GOSSIP_TAGS": "role=signer"}
     right.settings |= {"GOSSIP_PUBLIC_URL": "none"}
     async with (
-        running(old, left, right),
-        Double(Settings("legacy", bootstrap=(old.url,))) as legacy,
+        running(bridge, left, right),
+        Double(Settings("legacy", bootstrap=(bridge.url,))) as legacy,
     ):
-        # Give the legacy node a key, because the earlier release counts a legacy node's empty state
-        # as an invalid entry.
-        legacy.set("first", 1)
-        cluster = Mixed(old, legacy, left, right, bridge)
+        cluster = Mixed(legacy, left, right, bridge)
         await soon(cluster.is_whole)
         yield cluster
 
@@ -105,7 +95,7 @@ def tags(at: NodeProcess, of: NodeProcess) -> Any:
     return {peer["nodeId"]: peer.get("tags") for peer in peers}[of.client.node_id()]
 
 
-async def test_tags_are_relayed_intact_by_earlier_release(mixed: Mixed) -> None:
+async def test_largest_tags_are_relayed_intact_without_harming_legacy_node(mixed: Mixed) -> None:
     left, right = mixed.left, mixed.right
     # Use the largest allowed tags, with characters that are JSON-escaped twice in a membership
     # entry.
@@ -121,7 +111,6 @@ async def test_tags_are_relayed_intact_by_earlier_release(mixed: Mixed) -> None:
         eventually(lambda: tags(right, of=left) == {"role": "signer"})
         mixed.pass_a_write("after-tags")
         assert mixed.harm() == before
-        assert tags(mixed.old, of=left) is None
 
     await asyncio.to_thread(change_tags)
 
@@ -132,32 +121,40 @@ def send(node: NodeProcess, **message: object) -> int:
 
 @contextmanager
 def listening(node: NodeProcess) -> Iterator[Iterator[Any]]:
-    """Yield the values of the messages that reach this node from now on."""
-    url = f"http://127.0.0.1:{node.port}/gossip/messages"
-    with httpx.stream("GET", url, timeout=20, trust_env=False) as answer:
+    """Yield the messages that reach this node from now on."""
+    with httpx.stream("GET", f"{url(node)}/gossip/messages", timeout=20, trust_env=False) as answer:
         lines = (line for line in answer.iter_lines() if line.startswith("data:"))
         next(lines)
         events = (json.loads(line.removeprefix("data:")) for line in lines)
-        yield (event["value"] for event in events if "topic" in event)
+        yield (event for event in events if "topic" in event)
 
 
-async def test_messages_are_routed_around_nodes_without_message_support(mixed: Mixed) -> None:
+async def test_messages_are_routed_around_legacy_node(mixed: Mixed) -> None:
     left, right = mixed.left, mixed.right
 
     def send_messages() -> None:
         before, addressee = mixed.harm(), right.client.node_id()
-        for deaf in (mixed.old.client.node_id(), "legacy"):
-            assert send(left, topic="sign", value=0, to=deaf) == 404
+        assert send(left, topic="sign", value=0, to="legacy") == 404
         with listening(right) as heard:
             # Wait for each message before sending the next, so that each uses its own frame.
-            for number in range(FAULTS + 1):
+            for number in range(MESSAGES):
                 assert send(left, topic="sign", value=number) == 202
-                assert next(heard) == number
+                assert next(heard)["value"] == number
                 assert send(left, topic="sign", value="you", to=addressee) == 202
-                assert next(heard) == "you"
+                assert next(heard)["value"] == "you"
         mixed.pass_a_write("after-messages")
         assert mixed.harm() == before
 
-    async with running(mixed.bridge):
-        await soon(mixed.is_whole)
-        await asyncio.to_thread(send_messages)
+    await asyncio.to_thread(send_messages)
+
+
+async def test_relayed_query_keeps_its_deadline(mixed: Mixed) -> None:
+    def deadline() -> float:
+        with (
+            listening(mixed.right) as heard,
+            Client(url(mixed.left)) as client,
+            client.ask("sign", None, wait=100),
+        ):
+            return next(heard)["deadline"] / 1000
+
+    assert await asyncio.to_thread(deadline) == pytest.approx(time.time() + 100, abs=20)

@@ -1,4 +1,4 @@
-"""A cluster of an earlier release is upgraded node by node while clients write and delete keys."""
+"""A cluster of the last release is upgraded node by node while clients write and delete keys."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -7,31 +7,25 @@ import pytest
 
 from tests.compatibility.interop.upgrade_traffic import UpgradeTraffic
 from tests.support.network.ports import free_ports
-from tests.support.nodes.earlier_releases import (
-    NEWEST_RELEASE,
-    checkout,
-    create_database_file,
-    run_from,
-)
+from tests.support.nodes.earlier_releases import NEWEST_RELEASE, checkout, run_from
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
-RELEASES = ["0.1.0", "0.1.0-format-2", "0.2.0", "0.3.0", "0.8.0", NEWEST_RELEASE]
 PUBLIC, HIDDEN = 3, 2
 LISTED = 10.0
 """The most seconds allowed between a node becoming ready and all nodes listing each other."""
 
 
-@pytest.fixture(scope="module", params=RELEASES)
-def old(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Path:
-    return checkout(tmp_path_factory.mktemp("released") / "code", request.param)
+@pytest.fixture
+def old(tmp_path: Path) -> Path:
+    return checkout(tmp_path / "code", NEWEST_RELEASE)
 
 
 @pytest.fixture
 def nodes(tmp_path: Path, old: Path) -> Iterator[list[NodeProcess]]:
-    """Start five nodes of the earlier release. The first two advertise no URL, as if behind NAT."""
+    """Start five nodes of the last release. The first two advertise no URL, as if behind NAT."""
     ports = free_ports(PUBLIC + HIDDEN)
     peers = ",".join(f"ws://localhost:{port}/ws" for port in ports[HIDDEN:])
     nodes = [
@@ -42,7 +36,6 @@ def nodes(tmp_path: Path, old: Path) -> Iterator[list[NodeProcess]]:
         node.settings["GOSSIP_PUBLIC_URL"] = "none"
     try:
         for node in nodes:
-            create_database_file(node)
             run_from(node, old)
             node.start()
         for node in nodes:
@@ -54,17 +47,11 @@ def nodes(tmp_path: Path, old: Path) -> Iterator[list[NodeProcess]]:
             node.kill()
 
 
-def all_list_all(nodes: list[NodeProcess], *, apart: bool = False) -> bool:
-    """Whether all nodes list each other as active.
-
-    With `apart`, the nodes that advertise no URL need not list each other.
-    """
+def all_list_all(nodes: list[NodeProcess]) -> bool:
+    """Whether all nodes list each other as active."""
     ids = [node.client.node_id() for node in nodes]
     for node, own in zip(nodes, ids, strict=True):
         listed = node.client.statuses()
-        if apart and own in ids[:HIDDEN]:
-            listed |= dict.fromkeys(ids[:HIDDEN], "active")
-            del listed[own]
         assert listed == {node_id: "active" for node_id in ids if node_id != own}, node.port
     return True
 
@@ -75,11 +62,7 @@ def replace(node: NodeProcess, code: Path | None, nodes: list[NodeProcess]) -> N
     run_from(node, code)
     node.start()
     node.wait_ready()
-    # Nodes of different releases tell each other only about members that have an address. The two
-    # nodes without a URL therefore needn't list each other until the first public node has been
-    # upgraded.
-    apart = nodes[HIDDEN].prefix != ()
-    eventually(lambda: all_list_all(nodes, apart=apart), within=LISTED)
+    eventually(lambda: all_list_all(nodes), within=LISTED)
 
 
 def test_rolling_upgrade_and_rollback_lose_no_writes_or_deletes(
@@ -90,7 +73,7 @@ def test_rolling_upgrade_and_rollback_lose_no_writes_or_deletes(
     with UpgradeTraffic(clients) as traffic:
 
         def turn(node: NodeProcess, code: Path | None) -> None:
-            with traffic.replacing(node.client, upgraded=code is None):
+            with traffic.replacing(node.client):
                 replace(node, code, nodes)
             # Every mix of old and new nodes must handle both kinds of delete.
             deleted, quickly_deleted = len(traffic.deleted), len(traffic.quickly_deleted)

@@ -1,4 +1,4 @@
-"""Nodes of every earlier release and current nodes report each other's status correctly."""
+"""Nodes of the last release and current nodes report each other's status correctly."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -6,26 +6,18 @@ from pathlib import Path
 import pytest
 
 from tests.support.nodes.cluster import Cluster
-from tests.support.nodes.earlier_releases import (
-    EARLIER_RELEASES,
-    checkout,
-    create_database_file,
-    run_from,
-)
+from tests.support.nodes.earlier_releases import NEWEST_RELEASE, checkout, run_from
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import PROMPTLY, eventually
 
 pytestmark = pytest.mark.full
 
 
-@pytest.fixture(params=EARLIER_RELEASES)
-def cluster(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Cluster]:
-    """One node of an earlier release, followed by two current nodes."""
+@pytest.fixture
+def cluster(tmp_path: Path) -> Iterator[Cluster]:
+    """One node of the last release, followed by two current nodes."""
     cluster = Cluster(tmp_path, 3)
-    cluster.has_legacy_node = request.param == "0.1.0"
-    old = cluster.nodes[0]
-    create_database_file(old)
-    run_from(old, checkout(tmp_path / "released", request.param))
+    run_from(cluster.nodes[0], checkout(tmp_path / "released", NEWEST_RELEASE))
     with cluster:
         yield cluster
 

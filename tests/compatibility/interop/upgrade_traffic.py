@@ -10,31 +10,26 @@ from tests.support.clients.node_client import Client
 class UpgradeTraffic(Traffic):
     """Like `Traffic`, but also deletes keys on one node immediately after setting them on another.
 
-    Such a delete may arrive before the key does. Earlier releases ignore it in that case, so it is
-    sent only to upgraded nodes. The nodes of the earlier release must still apply its tombstone.
+    Such a delete may arrive before the key does, and must still take effect on every node.
     """
 
     def __init__(self, clients: list[Client], pause: float = 0.03) -> None:
         super().__init__(clients, pause)
         self.quickly_deleted: set[str] = set()
         """The keys that were deleted immediately. No node may have them in the end."""
-        self._upgraded: set[Client] = set()
 
     @contextmanager
-    def replacing(self, client: Client, *, upgraded: bool = True) -> Iterator[None]:
+    def replacing(self, client: Client) -> Iterator[None]:
         """Send no requests to this node while the block replaces its code."""
         with self._lock:
             self.clients = [each for each in self.clients if each is not client]
-            self._upgraded.discard(client)
         yield
         with self._lock:
             self.clients = [*self.clients, client]
-            if upgraded:
-                self._upgraded.add(client)
 
     def _write(self, number: int, client: Client) -> None:
         super()._write(number, client)
-        others = [each for each in self.clients if each in self._upgraded - {client}]
+        others = [each for each in self.clients if each is not client]
         key = f"brief/{number:05}"
         if others and number % 3 == 0 and client.post(key, number).status == 201:
             self.expected[key] = number

@@ -15,7 +15,7 @@ from tests.support.clients.node_client import Client
 from tests.support.marks import mostly_full
 from tests.support.network.ports import free_port
 from tests.support.nodes.cluster import Cluster
-from tests.support.nodes.earlier_releases import checkout, run_from
+from tests.support.nodes.earlier_releases import NEWEST_RELEASE, checkout, run_from
 from tests.support.nodes.multi_process_node import ScaledNode
 from tests.support.nodes.node_process import SERVERS, Launch, NodeProcess
 from tests.support.waiting import eventually
@@ -78,30 +78,17 @@ def change_key(cluster: Cluster, old: str, new: str) -> None:
         eventually(lambda: proved in client.get("/metrics").body)  # noqa: B023
 
 
-RELEASES = pytest.mark.parametrize(
-    ("release", "to_old"), [("0.2.0", "none"), ("0.3.0", "keys")], ids=["0.2.0", "0.3.0"]
-)
-"""Runs a test with two earlier releases. `to_old` is the expected encryption of their connections.
-
-Release 0.2.0 supports cluster keys, but doesn't encrypt connections.
-"""
-
-
-def begin_with(code: Path, nodes: Iterable[NodeProcess]) -> None:
-    """Prepare these nodes to run the earlier release in `code` when they first start."""
+def begin_with_last_release(directory: Path, nodes: Iterable[NodeProcess]) -> None:
+    """Make these nodes run the last release when they first start."""
+    code = checkout(directory / "code", NEWEST_RELEASE)
     for node in nodes:
-        # Create the database file in advance, because the system checks of Django 6.1 open it
-        # before release 0.2.0 creates it.
-        node.data_dir.mkdir(mode=0o700)
-        (node.data_dir / "gossip.sqlite3").touch()
         run_from(node, code)
 
 
 @pytest.mark.full
-@RELEASES
 @pytest.mark.parametrize("old_dials", [True, False], ids=["dials", "is dialed"])
-def test_current_and_earlier_releases_authenticate_each_other_whichever_connects_first(
-    tmp_path: Path, release: str, to_old: str, old_dials: bool
+def test_current_code_and_last_release_authenticate_each_other_whichever_connects_first(
+    tmp_path: Path, old_dials: bool
 ) -> None:
     cluster = Cluster(tmp_path, 4, settings=SETTINGS)
     give(cluster, KEY)
@@ -112,7 +99,7 @@ def test_current_and_earlier_releases_authenticate_each_other_whichever_connects
     for node in dialers:
         node.settings["GOSSIP_PUBLIC_URL"] = "none"
     old, new = (dialers, acceptors) if old_dials else (acceptors, dialers)
-    begin_with(checkout(tmp_path / "code", release), old)
+    begin_with_last_release(tmp_path, old)
     with Cluster.of(acceptors), ExitStack() as stack:
         assert acceptors[0].client.post("before", 0).status == 201
         for node in dialers:
@@ -122,7 +109,7 @@ def test_current_and_earlier_releases_authenticate_each_other_whichever_connects
             node.wait_ready()
         old_ids = {node.client.node_id() for node in old}
         for node in new:
-            eventually(lambda: proven_links(node.client, old_ids) == [to_old] * 2)  # noqa: B023
+            eventually(lambda: proven_links(node.client, old_ids) == ["keys"] * 2)  # noqa: B023
         written = {f"from/{node.port}": 1 for node in cluster}
         for node, key in zip(cluster, written, strict=True):
             node.client.set(key, 1)
@@ -139,13 +126,10 @@ def proven_links(client: Client, node_ids: set[str]) -> list[str]:
 
 
 @pytest.mark.full
-@RELEASES
-def test_cluster_key_rotates_during_and_after_rolling_upgrade(
-    tmp_path: Path, release: str, to_old: str
-) -> None:
+def test_cluster_key_rotates_during_and_after_rolling_upgrade(tmp_path: Path) -> None:
     cluster = Cluster(tmp_path, 3, settings=SETTINGS)
     give(cluster, KEY)
-    begin_with(checkout(tmp_path / "code", release), cluster)
+    begin_with_last_release(tmp_path, cluster)
     first, second, third = cluster
     with cluster:
         with Traffic(cluster.clients) as traffic:
@@ -158,14 +142,14 @@ def test_cluster_key_rotates_during_and_after_rolling_upgrade(
                 traffic.clients = cluster.clients
 
             upgrade(first)
-            assert encryption(first.client) == [to_old, to_old]
+            assert encryption(first.client) == ["keys", "keys"]
             assert not unencrypted(first.client)
             upgrade(second)
             # Rotating the key must reauthenticate the connections to both upgraded and old nodes,
             # regardless of which end opened them.
             change_key(cluster, KEY, NEW_KEY)
-            assert encryption(first.client) == encryption(second.client) == ["keys", to_old]
-            assert unencrypted(first.client) == (to_old == "none")
+            assert encryption(first.client) == encryption(second.client) == ["keys", "keys"]
+            assert not unencrypted(first.client)
             upgrade(third)
             closed = [client.stats()["linksClosed"] for client in cluster.clients]
             change_key(cluster, NEW_KEY, KEY)

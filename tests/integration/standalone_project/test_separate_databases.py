@@ -76,15 +76,16 @@ def type_in(shop, command):
 def of_0_7(directory, settings="", **variables):
     """Return a shop whose data was created by release 0.7.0, and which now runs the current code.
 
-    The shop keeps its settings, URLs and ASGI module from 0.7.0, as a user's project would. That
-    release stores the tables of the user's own apps in the node's database.
+    That release stores the tables of the user's own apps in the node's database.
     """
     old = checkout(directory / "old", "0.7.0")
     shop = Shop(directory / "shop", settings, source=old, **variables)
     shop.warm = False
     filled(shop).settings["PYTHONPATH"] = str(ROOT)
-    owners = shutil.ignore_patterns("settings.*", "urls.*", "asgi.*", "__pycache__")
-    shutil.copytree(ROOT / "gossipnode", shop.cwd / "gossipnode", ignore=owners, dirs_exist_ok=True)
+    current = Shop(directory / "current", settings)
+    shutil.rmtree(shop.cwd / "gossipnode")
+    shutil.copytree(current.cwd / "gossipnode", shop.cwd / "gossipnode")
+    shutil.copy(current.cwd / "manage.py", shop.cwd)
     return shop
 
 

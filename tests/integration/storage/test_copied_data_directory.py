@@ -8,7 +8,6 @@ import pytest
 from tests.support.child_process import BackgroundProcess
 from tests.support.clients.raw_sockets import listens
 from tests.support.network.ports import free_port
-from tests.support.nodes.earlier_releases import checkout, run_from
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.servers.postgres import Postgres
 from tests.support.sites.temporary_projects import SITE, Project
@@ -37,22 +36,6 @@ def test_changing_cluster_name_or_node_id_keeps_data_but_forgets_members(
             assert copy.client.data() == {"k": 1}
             assert bool(members(copy)) == (not changed)
             assert ("members_forgotten" in copy.tail()) == bool(changed)
-
-
-@pytest.mark.full
-def test_members_survive_upgrade_from_and_downgrade_to_0_4(tmp_path: Path) -> None:
-    # Release 0.4.0 doesn't store the name of its cluster.
-    old, named = checkout(tmp_path / "code", "0.4.0"), {"GOSSIP_CLUSTER": "production"}
-    with NodeProcess(free_port(), tmp_path / "first", settings=named) as first:
-        first.client.set("k", 1)
-        joins = {"GOSSIP_BOOTSTRAP_PEERS": first.url}
-        for code in old, None, old, None:
-            node = NodeProcess(free_port(), tmp_path / "second", settings=named | joins)
-            run_from(node, code)
-            with node:
-                assert (node.client.data(), members(node)) == ({"k": 1}, [first.client.node_id()])
-                assert node.stop() == 0
-            joins = {}
 
 
 @pytest.mark.full

@@ -82,9 +82,8 @@ class Traffic:
         key = f"key/{number:05}"
         old = f"key/{number - 60:05}"
         if number % 5 == 0 and old in self.expected:
-            # Delete the key only if it has reached this node. Otherwise, the response would be 404,
-            # and the delete would take effect in the current release but not in 0.8.0 or earlier.
-            # The check also keeps a lost write in `expected`, where the test will notice it.
+            # Delete the key only if it has reached this node. That keeps a lost write in
+            # `expected`, where the test will notice it.
             if client.read(old).status == 200 and client.delete(old).status == 200:
                 del self.expected[old]
                 self.deleted.add(old)

@@ -42,7 +42,7 @@ class Answer(NamedTuple):
 
     @property
     def effect(self) -> str:
-        """The `effect` of an error. Earlier releases don't report one, so theirs is `unknown`."""
+        """The `effect` of an error. Legacy nodes don't report one, so theirs is `unknown`."""
         effect: str = self.json.get("effect", "unknown")
         return effect
 

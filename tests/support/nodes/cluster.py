@@ -18,10 +18,6 @@ MESH = 16
 class Cluster(Startable):
     """Nodes on free ports, each with its own directory and the others as bootstrap peers."""
 
-    has_legacy_node = False
-    """Set this if a node is a legacy node. When a legacy node and its peer connect to each other at
-    the same moment, both connections stay open, so there can be more connections than peers."""
-
     def __init__(
         self,
         directory: Path,
@@ -104,8 +100,7 @@ class Cluster(Startable):
         seen = (stats["totalPeers"], stats["activePeers"])
         assert seen == (others, others), f"port {client.port}: {stats}"
         if others <= MESH:
-            most = 2 * others if self.has_legacy_node else others
-            assert others <= stats["links"] <= most, f"port {client.port}: {stats}"
+            assert stats["links"] == others, f"port {client.port}: {stats}"
         return True
 
 

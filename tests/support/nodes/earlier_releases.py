@@ -7,36 +7,27 @@ from tests.support.child_process import ROOT, run_command
 from tests.support.nodes.node_process import NodeProcess
 
 EARLIER_RELEASES = {
+    # No signed members, history or sync status.
     "0.1.0": "f57af44",
-    # This isn't a release. It is the last commit whose stores don't record whether their state is
-    # complete.
+    # Signed members, but no sync status. This commit isn't a release.
     "0.1.0-format-2": "50b48b6",
-    "0.2.0": "d9bb923b",
+    # A sync status, which can record that old keys are withheld from peers.
     "0.3.0": "5e61b347",
-    "0.4.0": "1c074e5d",
-    "0.5.0": "e87d26e2",
-    "0.6.0": "ac0d5f89",
+    # Hashes of discarded tombstones. An owner's tables are still in the node's database.
     "0.7.0": "3c807c46",
-    "0.8.0": "9ef602de",
-    "0.9.0": "01b7541b",
-    "0.10.0": "1ec30163",
+    # An owner's tables can have a separate database. Entries have no checksum.
     "0.11.0": "98d366e0",
-    "0.12.0": "b4b5520f",
-    "0.13.0": "d00ff81d",
+    "0.13.0": "9cfdfe9e",
 }
-"""The commit of every earlier release by version, from the oldest to the newest."""
+"""One commit for each format of stored data, by version, from the oldest to the newest."""
 NEWEST_RELEASE = list(EARLIER_RELEASES)[-1]
-
-
-def releases_since(version: str) -> list[str]:
-    """Return this version and all later ones."""
-    versions = list(EARLIER_RELEASES)
-    return versions[versions.index(version) :]
+"""The only earlier release that must be able to share a cluster with the current code."""
+_COMMITS = EARLIER_RELEASES | {"0.2.0": "d9bb923b", "0.9.0": "01b7541b"}
 
 
 def checkout(directory: Path, version: str) -> Path:
     """Extract the code of a version in `EARLIER_RELEASES` into a new directory."""
-    revision = EARLIER_RELEASES[version]
+    revision = _COMMITS[version]
     git = [system.program("git"), "-C", str(ROOT)]
     known = run_command([*git, "cat-file", "-e", revision], status=None)
     system.needs(f"the commit {revision} of the git history", known.returncode == 0)

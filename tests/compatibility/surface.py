@@ -1,4 +1,4 @@
-"""Lists the public surface: everything that users' programs, scripts and monitoring rely on.
+"""Lists the public surface: the names, settings, commands and endpoints that the manual shows.
 
 `vectors/surface.json` holds the surface of the last release. Regenerate it with
 `python -m tests.compatibility.surface` when you change the version, or after a removal that is in
@@ -21,6 +21,7 @@ from contextlib import suppress
 from enum import EnumType
 from importlib import import_module
 from pathlib import Path
+from pkgutil import resolve_name
 from typing import Any, TypeAlias
 
 import django
@@ -32,7 +33,7 @@ from gossip.api.schema import document
 from gossip.conf.variables import VARIABLES
 from gossip.utils.http_errors import EFFECTS, Effect
 from gossipnode.cli.main import application
-from tests.support.docs.manual import MAKEFILES, text_of
+from tests.support.docs.manual import MAKEFILES, code_blocks, text_of
 
 Parts: TypeAlias = dict[str, str | None]
 Surface: TypeAlias = dict[str, Parts]
@@ -40,19 +41,17 @@ Names: TypeAlias = Iterator[tuple[str, Parts]]
 
 ROOT = Path(__file__).parents[2]
 RELEASED = ROOT / "tests/compatibility/vectors/surface.json"
-MODULES = (
-    *("gossip", "gossip.background", "gossip.cache", "gossip.core.errors", "gossip.layer"),
-    *("gossip.scaled", "gossip.services", "gossip.signals", "gossip.sim.scenario"),
-    *("gossip.testing", "gossipnode.client"),
-)
+REFERENCE = "docs/reference/api.rst"
+DIRECTIVE = re.compile(r"^\.\. (?:auto|py:)(\w+):: ([\w.]+)(\(\))?\n((?: +.*\n)*)", re.MULTILINE)
+"""A directive in `REFERENCE`: its kind, name and options, with `()` if it hides the signature."""
 
 
 def present() -> Surface:
     """Return the public surface of the current code. Django must already be set up."""
-    kinds = (_python(), _settings(), _commands(), _http(), _errors(), _metrics(), _make_targets())
+    kinds = (_reference, _examples, _settings, _commands, _http, _errors, _metrics, _make_targets)
     surface: Surface = {}
     for kind in kinds:
-        for name, parts in kind:
+        for name, parts in kind():
             # Merge the parts, because an endpoint may appear both with and without a trailing
             # slash.
             surface[name] = parts | surface.get(name, {})
@@ -89,6 +88,8 @@ def parameters(function: Any) -> Parts:
         return parts
     with suppress(ValueError):  # built-in constructors have no signature
         for place, one in enumerate(inspect.signature(function).parameters.values()):
+            if one.name.startswith("_"):
+                continue
             name = f"{place}:{one.name}" if one.kind <= one.POSITIONAL_OR_KEYWORD else one.name
             variadic = one.kind in (one.VAR_POSITIONAL, one.VAR_KEYWORD)
             parts[name] = None if one.default is one.empty and not variadic else _shown(one.default)
@@ -99,17 +100,50 @@ def _shown(default: object) -> str:
     return repr(default) if isinstance(default, int | float | str | bytes | None) else "..."
 
 
-def _python() -> Names:
-    for path in MODULES:
-        seen: set[type] = set()
-        module = import_module(path)
-        own = [name for name, it in vars(module).items() if getattr(it, "__module__", "") == path]
-        for name in getattr(module, "__all__", own):
-            thing = getattr(module, name)
-            if not (name.startswith("_") or isinstance(thing, typing.TypeVar)):
-                yield f"{path}.{name}", parameters(thing) if _is_ours(thing) else {}
-                members = _members(thing if inspect.isclass(thing) else type(thing), seen)
-                yield from ((f"{path}: {member}", parts) for member, parts in members)
+def _reference() -> Names:
+    """Yield the Python names in the API reference."""
+    module = ""
+    for kind, name, hidden, options in DIRECTIVE.findall(text_of(REFERENCE)):
+        if kind != "module":
+            path = name if "." in name else f"{module}.{name}"
+            members = re.findall(r"\w+", options.partition(":members:")[2])
+            members += re.findall(rf"``{name}\.(\w+)``", text_of(REFERENCE))
+            yield from _described(path, members, signature=not hidden)
+            continue
+        module = name
+        for each in import_module(module).__all__ if ":members:" in options else ():
+            thing = resolve_name(path := f"{module}.{each}")
+            yield from _described(path, [it for it in _members(thing) if not it.startswith("_")])
+
+
+def _examples() -> Names:
+    """Yield the Python names that the manual's examples import, or name in a setting."""
+    for page in (ROOT / "docs").rglob("*.md"):
+        if page.parent.name == "internals":
+            continue
+        for code in code_blocks(page.read_text(), "python"):
+            paths = re.findall(r'"(gossip\.\w+\.[\w.]+)"', code)
+            for module, names in re.findall(r"from (gossip[\w.]*) import (.+)", code):
+                paths += (f"{module}.{name}" for name in names.split(", "))
+            for path in paths:
+                thing = resolve_name(path)
+                yield path, parameters(thing) if inspect.isfunction(thing) else {}
+
+
+def _described(path: str, members: list[str], *, signature: bool = True) -> Names:
+    """Yield a Python name, and those of `members` that it has."""
+    thing = resolve_name(path)
+    yield path, parameters(thing) if signature and _is_ours(thing) else {}
+    kind = thing if inspect.isclass(thing) else type(thing)
+    for name in _members(kind).intersection(members):
+        member = getattr(kind, name, None)
+        yield f"{path}.{name}", parameters(member) if _is_ours(member) else {}
+    if issubclass(kind, Exception):
+        module = import_module(path.rpartition(".")[0])
+        bases = (
+            it for it in kind.__mro__[1:-2] if not _is_ours(it) or hasattr(module, it.__name__)
+        )
+        yield f"{path} is caught as", {base.__name__: "" for base in bases}
 
 
 def _is_ours(thing: object) -> bool:
@@ -117,24 +151,10 @@ def _is_ours(thing: object) -> bool:
     return defined and thing.__module__.startswith("gossip")
 
 
-def _members(kind: Any, seen: set[type]) -> Names:
-    """Yield the public members of a class, and recursively those of its fields' types."""
-    for argument in typing.get_args(kind):
-        yield from _members(argument, seen)
-    if not (inspect.isclass(kind) and _is_ours(kind)) or kind in seen:
-        return
-    seen.add(kind)
-    owner = kind.__name__
-    fields: dict[str, Any] = {}
-    with suppress(NameError):  # a type that is imported only for the type checker
-        fields = typing.get_type_hints(kind)
-    names = {name for base in kind.__mro__ if _is_ours(base) for name in vars(base)} | {*fields}
-    for name in sorted(name for name in names if not name.startswith("_")):
-        member = getattr(kind, name, None)
-        yield f"{owner}.{name}", parameters(member) if _is_ours(member) else {}
-        yield from _members(fields.get(name), seen)
-    if issubclass(kind, Exception):
-        yield f"{owner} is caught as", {base.__name__: "" for base in kind.__mro__[1:-2]}
+def _members(kind: object) -> set[str]:
+    """Return the names of the attributes and fields that our own code gives to a class."""
+    bases = filter(_is_ours, getattr(kind, "__mro__", ()))
+    return {name for base in bases for name in (*vars(base), *inspect.get_annotations(base))}
 
 
 def _settings() -> Names:
@@ -207,12 +227,8 @@ def _fields(schema: Any, schemas: dict[str, Any]) -> Iterator[str]:
 
 
 def _errors() -> Names:
-    from tests.compatibility import surface_errors
-
     yield "error effects", dict.fromkeys(typing.get_args(Effect), "")
     yield from ((f"error reason {reason}", {"effect": it}) for reason, it in EFFECTS.items())
-    yield from ((f"error message {text}", {}) for text in surface_errors.messages())
-    yield from surface_errors.responses()
 
 
 def _metrics() -> Names:

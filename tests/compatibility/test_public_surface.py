@@ -11,7 +11,7 @@ pytestmark = pytest.mark.quick
 def test_public_api_is_backward_compatible_with_last_release() -> None:
     _, released = surface.released()
     found = list(surface.breaks(released, surface.present()))
-    assert found == [], "keep it working: `gossip/deprecated.py` is for former names"
+    assert found == [], "undo the break, or add its upgrade step to the changelog and regenerate"
 
 
 def test_current_version_has_api_snapshot_and_changelog_entry() -> None:

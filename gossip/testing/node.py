@@ -16,7 +16,7 @@ from gossip.core.user_messages.items import REPLIES
 from gossip.runtime import registry
 from gossip.runtime.listeners import Message
 from gossip.runtime.timers import instant
-from gossip.services.validation import checked_identifier, coerced_string, plain_string, value_text
+from gossip.services.validation import checked_identifier, checked_string, plain_string, value_text
 from gossip.testing.isolation import ISOLATION, ScopedEngine
 from gossip.testing.loop import BackgroundLoop
 from gossip.testing.messages import Responder
@@ -30,10 +30,10 @@ class MemoryNode:
     the pytest fixture `gossip`. To read and write keys, use `gossip.services` as usual.
     """
 
-    def __init__(self, engine: ScopedEngine, background: BackgroundLoop) -> None:
+    def __init__(self, engine: ScopedEngine) -> None:
         self._scoped = engine
         self._engine = engine.engine
-        self._background = background
+        self._background = engine.background
 
     def set_member(self, node_id: str, status: str = "active", **record: Any) -> None:
         """Add a fake member to the cluster, or change one.
@@ -54,6 +54,7 @@ class MemoryNode:
         Raises:
             ValueError: If `status` is unknown.
             TypeError: If `record` contains an unknown attribute.
+            EntryFault: If `node_id`, or the name or value of a tag, isn't a string.
 
         Examples:
             >>> with memory_node() as node:
@@ -61,10 +62,10 @@ class MemoryNode:
             ...     print([member.node_id for member in services.members(tag="role=till")])
             ['till-1']
         """
-        node_id = _as_string("node_id", node_id)
+        node_id = checked_string("node_id", node_id)
         if "tags" in record:
             tags = dict(record["tags"] or {}).items()
-            record["tags"] = {_as_string("tags", k): _as_string("tags", v) for k, v in tags}
+            record["tags"] = {checked_string("tags", k): checked_string("tags", v) for k, v in tags}
         listed = self._scoped.state().members
         known = listed[node_id].record if node_id in listed else PeerRecord(node_id=node_id)
         view = MemberView(
@@ -111,7 +112,7 @@ class MemoryNode:
             ...     print(next(messages).data)
             {'id': 7}
         """
-        sender = _as_string("sender", sender)
+        sender = checked_string("sender", sender)
         reply = REPLIES + secrets.token_hex(8) if query else ""
         message = user_messages.DeliveredMessage(
             sender, checked_identifier("topic", topic), value_text(value), "", reply
@@ -160,7 +161,7 @@ class MemoryNode:
             ...         print(next(replies).data)
             42
         """
-        node_id = _as_string("node_id", node_id)
+        node_id = checked_string("node_id", node_id)
         self._ensure_member(node_id)
         recorder = self._engine.recorder
         recorder.responders = {**recorder.responders, (node_id, plain_string(topic)): answer}
@@ -192,11 +193,6 @@ class MemoryNode:
                 yield
         finally:
             recorder.sent, recorder.responders = sent, responders
-
-
-def _as_string(argument: str, given: object) -> str:
-    """Convert a node ID or a part of a tag to a string, which is what a real node would report."""
-    return str(given) if isinstance(given, int | float) else coerced_string(argument, given)
 
 
 _current: list[MemoryNode] = []
@@ -240,7 +236,7 @@ def _started() -> Iterator[MemoryNode]:
         engine = ScopedEngine(background, ISOLATION.state())
         try:
             registry.register(engine)
-            _current.append(node := MemoryNode(engine, background))
+            _current.append(node := MemoryNode(engine))
             yield node
         finally:
             _current.clear()

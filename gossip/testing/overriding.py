@@ -1,10 +1,9 @@
 """Sets entries for the duration of a test."""
 
-import functools
 import inspect
-from collections.abc import Callable, Mapping
-from contextlib import ExitStack
-from typing import Any, TypeVar, cast
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from contextlib import ExitStack, asynccontextmanager, contextmanager
+from typing import Any, TypeVar
 from unittest import TestCase
 
 from gossip import services
@@ -55,11 +54,9 @@ class override_entries:  # noqa: N801  (named as those of Django and its package
         self._entered: list[ExitStack] = []
 
     def __enter__(self) -> MemoryNode:
-        with ExitStack() as held:
-            node = held.enter_context(memory_node())
-            for key, value in self._entries.items():
-                services.set(key, value)
-            self._entered.append(held.pop_all())
+        held = ExitStack()
+        node = held.enter_context(_overridden(self._entries))
+        self._entered.append(held)
         return node
 
     def __exit__(self, *_: object) -> None:
@@ -76,26 +73,9 @@ class override_entries:  # noqa: N801  (named as those of Django and its package
         if isinstance(decorated, type):
             self._decorate_class(decorated)
             return decorated
-        return cast("Decorated", self._wrapped(decorated))
-
-    def _wrapped(self, test: Callable[..., Any]) -> Callable[..., Any]:
-        # Create a new context manager for each call, because the function may be recursive or run
-        # in several threads.
-        if inspect.iscoroutinefunction(test):
-
-            @functools.wraps(test)
-            async def run_async(*args: Any, **kwargs: Any) -> Any:
-                with override_entries(self._entries):
-                    return await test(*args, **kwargs)
-
-            return run_async
-
-        @functools.wraps(test)
-        def run(*args: Any, **kwargs: Any) -> Any:
-            with override_entries(self._entries):
-                return test(*args, **kwargs)
-
-        return run
+        # As decorators, both create a new context manager for each call of the function.
+        wrap = _aoverridden if inspect.iscoroutinefunction(decorated) else _overridden
+        return wrap(self._entries)(decorated)
 
     def _decorate_class(self, case: type) -> None:
         if not issubclass(case, TestCase):
@@ -109,6 +89,20 @@ class override_entries:  # noqa: N801  (named as those of Django and its package
         setattr(case, _ENTRIES, {**(inherited or {}), **self._entries})
         if inherited is None:
             _set_up_with_entries(case)
+
+
+@contextmanager
+def _overridden(entries: Mapping[str, object]) -> Iterator[MemoryNode]:
+    with memory_node() as node:
+        for key, value in entries.items():
+            services.set(key, value)
+        yield node
+
+
+@asynccontextmanager
+async def _aoverridden(entries: Mapping[str, object]) -> AsyncIterator[None]:
+    with _overridden(entries):
+        yield
 
 
 def _set_up_with_entries(case: type[TestCase]) -> None:

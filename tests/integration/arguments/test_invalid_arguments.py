@@ -163,11 +163,13 @@ async def test_watch_warns_about_unknown_kind_and_reports_known_one(node):
     assert caught[0].filename == __file__
 
 
-def test_memory_node_converts_numbers_in_members_to_strings(node):
-    node.set_member("a")
-    node.set_member(7, tags={"port": 80})
-    assert [member.record.node_id for member in services.members()] == ["7", "a"]
-    assert [member.record.node_id for member in services.members(tag="port=80")] == ["7"]
+@pytest.mark.parametrize(
+    "given", [{"node_id": 7}, {"node_id": "a", "tags": {"port": 80}}], ids=["node_id", "tags"]
+)
+def test_memory_node_rejects_member_with_number_in_place_of_string(node, given):
+    with pytest.raises(EntryFault, match="must be a string, not int"):
+        node.set_member(**given)
+    assert services.members() == []
 
 
 def test_unquoted_key_in_template_error_and_warning_say_to_add_quotes(

@@ -96,7 +96,7 @@ def test_site_instances_share_flags_on_every_server(instances: list[Instance]) -
     eventually(lambda: all("Lamp: 3900" in page(each) for each in instances))
     assert instances[0].client.request("POST", "/flags/sale", b"on=").status == 403
     assert "flags/sale" in browser.get("/admin/gossip/entryrow/")
-    status_page = instances[0].client.get("/cluster/?prefix=flags/")
+    status_page = instances[0].client.get("/cluster/?view=keys&prefix=flags/")
     assert b'href="/cluster/gossip/data/flags%2Fsale"' in status_page.body
     # Retry, because a `join` message that was delayed by a starting process makes the sender's
     # clock look slow. The health warning clears in the next gossip round.

@@ -15,5 +15,6 @@ def read(
     lines: Iterable[bytes], limits: Limits, latest: int, *, alias: str
 ) -> Iterator[ImportProgress]:
     """Merge the lines of an export, whose versions go up to `latest`. Raises `ArchiveFault`."""
-    placed = Reader(lines, limits, latest, known=Format.EXPORT)
+    texts = (line.decode(errors="replace") for line in lines)
+    placed = Reader(texts, limits, latest, known=Format.EXPORT)
     yield from merge((entry for _, entry in placed), alias=alias)

@@ -98,7 +98,7 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
         elif data_dir.is_deployed_from_development(node := settings.GOSSIP):
             detail = (
                 f"Rejected a peer, because this node's data directory, {node.data_dir}, was created"
-                f" in development: {data_dir.remedies(node)}"
+                f" in development. {data_dir.remedies(node)}"
             )
             _warnings.warn("peer_refused", detail=detail)
             # This close code tells a new node that a cluster exists, so it doesn't start its own.

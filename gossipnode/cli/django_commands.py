@@ -105,11 +105,16 @@ def _uses_url() -> bool:
     Raises `Failure` if it could mean either.
     """
     from gossip.conf.dotenv import dotenv_assignments
+    from gossip.core.errors import ConfigurationError
 
     url, directory = os.environ.get("GOSSIP_URL"), os.environ.get("GOSSIP_DATA_DIR")
     # These variables configure a node, but they don't change the URL that a client uses.
     local = next(filter(os.environ.get, ("PORT", "DATABASE_URL")), None)
-    in_file = sorted(dotenv_assignments(Path()).keys() & {"GOSSIP_DATA_DIR", "PORT"})
+    try:
+        assigned = {} if url or directory else dotenv_assignments(Path())
+    except ConfigurationError as error:
+        raise Failure(f"{error} Or pass --url.", ExitCode.USAGE) from None
+    in_file = sorted(assigned.keys() & {"GOSSIP_DATA_DIR", "PORT"})
     if directory == "":
         line = "GOSSIP_DATA_DIR is empty. Set it to a node's data directory, or pass --url."
     elif url and directory:
@@ -122,7 +127,7 @@ def _uses_url() -> bool:
             f"{local} is set, but it doesn't select a node for this command. Pass --url to use a"
             " running node, or set GOSSIP_DATA_DIR to use a node's database."
         )
-    elif in_file and not (url or directory):
+    elif in_file:
         line = (
             f".env sets {in_file[0]}, but this command doesn't read that file. Pass --url to use a"
             " running node, or set GOSSIP_DATA_DIR in the shell to use a node's database."

@@ -83,7 +83,6 @@ def test_embedded_node_ignores_database_url_and_superuser_variables(
         ("HOST", "shop.example:8000"),
         ("PORT", "tcp://10.0.0.7:80"),
         ("NODE_ID", "n" * 300),
-        ("P2P_BOOTSTRAP_PEERS", "/dns4/peer.example/tcp/4001"),
     ],
 )
 def test_invalid_environment_variable_without_gossip_prefix_is_ignored_but_not_unset(

@@ -48,7 +48,7 @@ def test_port_and_host_are_set_from_daphne_options(
         ([], {"PORT": "8000"}, "data/8000"),
         ([], {"GOSSIP_DATA_DIR": "mine"}, "mine"),
         ([], {"GOSSIP_BOOTSTRAP_PEERS": "ws://localhost:3001/ws"}, "data/8000"),
-        ([], {"P2P_BOOTSTRAP_PEERS": "ws://[::1]:3001/ws"}, "data/8000"),
+        ([], {"GOSSIP_BOOTSTRAP_PEERS": "ws://[::1]:3001/ws"}, "data/8000"),
         (
             [],
             {

@@ -397,8 +397,9 @@ async def test_renewed_certificate_is_served_after_both_certificate_and_key_file
     await until(has_problem)
     assert process_problems() == (
         (
-            f"certificate: GOSSIP_TLS_KEY_FILE={files['key']}: the key does not belong to the"
-            " certificate; what it held before stays in force"
+            f"certificate: GOSSIP_TLS_KEY_FILE={files['key']} can't be used. The key doesn't belong"
+            " to the certificate. Set GOSSIP_TLS_KEY_FILE to the private key with which the"
+            " certificate was created. The node keeps using the previous contents."
         ),
     )
     assert await served.is_served(**old)
@@ -429,12 +430,12 @@ async def test_socket_limit_and_timeout_apply_to_tls_handshakes(
 @pytest.mark.parametrize(
     ("certificate", "key", "blamed", "fault"),
     [
-        ("missing", "key", "CERT", "it cannot be read (No such file or directory)"),
-        ("key", "key", "CERT", "there is no certificate (PEM) in it"),
-        ("cert", "", "CERT", "there is no key without a password (PEM) in it"),
-        ("cert", "missing", "KEY", "it cannot be read (No such file or directory)"),
-        ("cert", "cert", "KEY", "there is no key without a password (PEM) in it"),
-        ("cert", "other", "KEY", "the key does not belong to the certificate"),
+        ("missing", "key", "CERT", "The file can't be read (No such file or directory)"),
+        ("key", "key", "CERT", "The file contains no certificate"),
+        ("cert", "", "CERT", "The file contains no private key, or the key has a password"),
+        ("cert", "missing", "KEY", "The file can't be read (No such file or directory)"),
+        ("cert", "cert", "KEY", "The file contains no private key, or the key has a password"),
+        ("cert", "other", "KEY", "The key doesn't belong to the certificate"),
     ],
 )
 async def test_invalid_tls_file_error_includes_variable_and_path(
@@ -443,7 +444,7 @@ async def test_invalid_tls_file_error_includes_variable_and_path(
     with pytest.raises(ConfigurationError) as error:
         await served.start(tls_cert_file=files[certificate], tls_key_file=files.get(key))
     file = files[certificate if blamed == "CERT" else key]
-    assert str(error.value).startswith(f"GOSSIP_TLS_{blamed}_FILE={file}: {fault}. ")
+    assert str(error.value).startswith(f"GOSSIP_TLS_{blamed}_FILE={file} can't be used. {fault}. ")
 
 
 @pytest.mark.slow

@@ -265,6 +265,12 @@ def test_node_selected_only_in_dotenv_is_usage_error(run, line):
     assert (done.code, ".env sets" in done.errors) == (ExitCode.USAGE, True)
 
 
+def test_dotenv_in_other_encoding_is_usage_error(run):
+    Path(".env").write_text("PORT=3002", "utf-16")
+    done = run("import", saved({"a": 1}))
+    assert (done.code, "isn't encoded as UTF-8" in done.errors) == (ExitCode.USAGE, True)
+
+
 def test_repeated_merge_sends_entries_again_to_confirm_copies(run):
     entry = {"key": "a", "value": 1, "version": 5, "timestamp": 5}
     late = 504, {"success": False, "message": "made", "copies": 1}

@@ -12,8 +12,7 @@ from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import Launch, NodeProcess
 
 UNFIT = "\x07"
-"""A value that is invalid for every environment variable except the one named in `IGNORED`."""
-IGNORED = "P2P_PORT"
+"""A value that is invalid for every environment variable."""
 
 
 def _node(tmp_path: Path, launch: Launch = Launch.RUNGOSSIP, **settings: str) -> NodeProcess:
@@ -32,9 +31,8 @@ def _only_line(node: NodeProcess) -> str:
 
 def test_configuration_error_starts_with_name_of_invalid_variable(tmp_path: Path) -> None:
     for variable in VARIABLES:
-        if variable.name != IGNORED:
-            with pytest.raises(ConfigurationError, match=rf"^{variable.name}\b"):
-                load({variable.name: UNFIT}, tmp_path)
+        with pytest.raises(ConfigurationError, match=rf"^{variable.name}\b"):
+            load({variable.name: UNFIT}, tmp_path)
 
 
 @pytest.mark.parametrize("launch", Launch)
@@ -73,6 +71,6 @@ def test_a_node_refuses_a_ca_file_that_it_cannot_read(tmp_path: Path) -> None:
     file = tmp_path / "ca.pem"
     line = _only_line(_node(tmp_path, GOSSIP_CA_FILE=str(file)))
     assert line == (
-        f"GOSSIP_CA_FILE={file}: it cannot be read (No such file or directory). Check the path, and"
-        " that the user who runs the node may read the file.\n"
+        f"GOSSIP_CA_FILE={file} can't be used. The file can't be read (No such file or directory)."
+        " Check the path, and that the user who runs the node has permission to read the file.\n"
     )

@@ -61,7 +61,7 @@ def test_node_reports_hanging_database_and_keeps_gossiping(
         eventually(lambda: node.client.read("from-peer").status == 200)
         eventually(lambda: not node.client.is_ready(), within=PROMPTLY)
         (reason,) = node.client.health()["reasons"]
-        assert reason.startswith("journal: the store has not answered since 20")
+        assert reason.startswith("journal: the database has not responded since 20")
         asked = monotonic()
         refused = node.client.post("refused", 2)
         assert monotonic() - asked < 5, "sooner than a write without an answer"
@@ -112,7 +112,7 @@ def test_web_process_reports_hanging_database_and_worker_stops_promptly(
             assert client.post("under-way", 1).status == 503
             eventually(lambda: not client.is_ready())
             (reason,) = client.get("/readyz").json["reasons"]
-            assert reason.startswith("journal: the store has not answered since 20")
+            assert reason.startswith("journal: the database has not responded since 20")
             assert client.health()["reasons"] == [reason]
         eventually(client.is_ready)
         assert client.read("under-way").json["data"] == 1

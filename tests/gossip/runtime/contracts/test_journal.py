@@ -223,7 +223,7 @@ async def test_sync_status_callback_runs_after_earlier_entries_are_stored(
 ) -> None:
     writers, sync_status = (
         Writers(store),
-        SyncStatus(floor=7, contact=9, withheld=("a\x00", "ü")),
+        SyncStatus(floor=7, contact=9),
     )
     reported: list[tuple[SyncStatus, int]] = []
     for number in range(2_500):

@@ -32,7 +32,7 @@ Terms:
     link         one WebSocket connection; to *dial* is to open one
     member       another node of the cluster; a *peer* is a member that we have a link to
     native node  a node that implements this protocol and signs its record
-    legacy node  a node of the TypeScript implementation, or an early node of release 0.1
+    legacy node  a node of the TypeScript implementation
     entry        a key with its value and version; the entry with the greater version wins
     record       a member's signed description of itself, also called its descriptor
     row          a member's entry in the member table: its record, and a *verdict*, which is a

@@ -71,9 +71,6 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     It is also the normal timeout for the `join` message on a connection that we opened, although
     we wait at least three seconds.
     """
-    heartbeat_interval_is_set: bool = False
-    """This has no effect, because nodes always send heartbeats. It is still accepted so that
-    simulator scenarios that were written for release 0.8 keep working."""
     suspicion_timeout: float = 30.0
     """`GOSSIP_SUSPICION_TIMEOUT`: a connection is closed if nothing arrives on it for this long.
 
@@ -116,8 +113,8 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     max_state_is_default: bool = True
     """True if the operator didn't set `GOSSIP_MAX_STATE_BYTES`.
 
-    After an upgrade from a release that had no quota, the node then raises the default quota if the
-    existing data needs more room.
+    The node then raises the default quota if necessary, to fit data that was stored without a quota
+    (see `SyncStatus.inherited`).
     """
     legacy_state_bytes: int = 2**25
     """`GOSSIP_LEGACY_MAX_STATE_BYTES`: if the data is larger than this, no new keys are sent to

@@ -115,7 +115,9 @@ class WriteUnconfirmed(GossipError):
     """
 
     def __init__(self, copies: int, detail: str = "") -> None:
-        super().__init__(detail or f"the write is made and spreads; confirmed copies: {copies}")
+        super().__init__(
+            detail or f"the write was saved, but too few nodes ({copies}) confirmed it"
+        )
         self.copies = copies
 
 

@@ -142,12 +142,7 @@ class Resumed(Event, frozen=True):
 
 
 class KeyWrite(msgspec.Struct, frozen=True, gc=False):
-    """A write to one key. `raw` is JSON from `canonical_json.normalise`, or None for a delete.
-
-    Web processes send this structure to their worker, which may run another release during an
-    upgrade. The receiver ignores fields that it doesn't know and uses the default for fields that
-    are missing. Therefore, don't change the meaning or the default of a field.
-    """
+    """A write to one key. `raw` is JSON from `canonical_json.normalise`, or None for a delete."""
 
     key: str
     raw: bytes | None = msgspec.field(name="value")
@@ -163,8 +158,7 @@ class KeyWrite(msgspec.Struct, frozen=True, gc=False):
     """If true, deleting a missing key writes a tombstone even if `skip_absent` is set.
 
     The tombstone is skipped if the quota has no room for it, or if another node owns the key. It
-    isn't included in the reply. Workers up to release 0.8.0 ignore this field, so they send the
-    same reply but write no tombstone.
+    isn't included in the reply.
     """
 
     @classmethod

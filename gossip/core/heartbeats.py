@@ -86,13 +86,14 @@ class Heartbeats:
     def _send(self, links: list[Link]) -> None:
         """Send a heartbeat on these links, and ping peers that send heartbeats less often.
 
-        Such a peer has a longer interval, or runs release 0.8 or earlier. Every release responds to
-        a ping, so the peer's `lastSeen` and `heartbeatCount` still advance at our interval.
+        The ack counts as a heartbeat, so that such a peer's `lastSeen` and `heartbeatCount` still
+        advance at our interval.
         """
         context = self._context
         context.send(links, context.encoder.heartbeat(ttl=0))
         for link in links:
-            if not 0 < self._table.heartbeat_interval_of(link) <= context.me.heartbeat:
+            member = self._table.get(link.peer or "")
+            if member is not None and member.record.heartbeat > context.me.heartbeat:
                 link.heartbeat_pending = True
                 context.send([link], framed(Ping()))
 

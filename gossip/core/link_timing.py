@@ -87,14 +87,8 @@ class LinkTiming(msgspec.Struct, kw_only=True):
     Further pings of this kind (indirect probes) don't change the time, unless the peer has sent a
     frame or this node has stalled in the meantime.
     """
-    announces: bool = False
-    """Whether the peer sends a warning before each large frame. Earlier releases don't."""
     announced: int = 0
     """The size of the peer's next frame in bytes, if the peer has announced it."""
-    response_deadline: dict[str, float] = {}
-    """The deadline for the peer's response to our anti-entropy request, for each of the sets
-    `"data"` and `"members"`. Until then, a large response may explain why the peer is silent.
-    """
     waited_at: float = -inf
     """When we last had to wait for a large frame or a backlog of frames from the peer."""
     busy_at: float = -inf

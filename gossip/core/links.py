@@ -95,9 +95,7 @@ class Link(msgspec.Struct, kw_only=True):
     join_id: str = ""
     """The message ID of the `join` from the node that opened this link.
 
-    Both ends use this ID to choose between duplicate links. On an incoming link, it stays empty if
-    the peer didn't repeat its `join` after authenticating, because the ID of the first `join` can't
-    be trusted.
+    Both ends use this ID to choose between duplicate links.
     """
     introduced: bool = False
     """Whether we have sent our `join`. No data may be sent before it."""
@@ -311,8 +309,7 @@ class Links:
         3. was opened by the node with the smaller ID;
         4. has the greater `join_id`.
 
-        This sets `duplicate_of` on the other links. Rules 2 to 4 apply only if both links have a
-        `join_id`. Otherwise, both stay open until the peer closes one.
+        This sets `duplicate_of` on the other links.
 
         Returns:
             The link to keep, or None if there are fewer than two.
@@ -331,7 +328,5 @@ class Links:
         self.changed()
         survivor = max(candidates, key=strength)
         for link in candidates:
-            by_proof = link.proven is None and survivor.proven is not None
-            decided = by_proof or (link.join_id and survivor.join_id)
-            link.duplicate_of = survivor.id if decided and link is not survivor else None
+            link.duplicate_of = None if link is survivor else survivor.id
         return survivor

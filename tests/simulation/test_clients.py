@@ -39,7 +39,7 @@ def responses(cluster: Cluster) -> list[WriteCompleted]:
 
 @pytest.fixture
 def no_tombstones_for_missing_keys(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Make the nodes silently skip the tombstone of every missing key, as version 0.8.0 did."""
+    """Make the nodes silently skip the tombstone of every missing key."""
     handle = Node.handle
 
     def handle_without_tombstones(node, event, now):

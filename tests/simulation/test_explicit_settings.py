@@ -112,11 +112,6 @@ def test_very_short_suspicion_timeout_keeps_healthy_connections_open(timeout: fl
     assert cluster.complete()
 
 
-def test_scenario_settings_of_release_0_8_are_still_accepted() -> None:
-    cluster = four({"heartbeat_interval": 1.0, "heartbeat_interval_is_set": True})
-    assert min(view.heartbeat_count for view in cluster.hosts[LAST].node.members()) >= 5
-
-
 def test_member_reachable_by_indirect_probe_is_not_suspected_before_timeout() -> None:
     cluster = four(PATIENT)
     cluster.partition([LAST], ["n001"])

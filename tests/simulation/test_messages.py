@@ -7,7 +7,6 @@ import msgspec
 import pytest
 
 from gossip.core.config import Config
-from gossip.core.members.record import NATIVE
 from gossip.core.node import Node
 from gossip.core.user_messages import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.core.user_messages.outbound import signed_text
@@ -15,7 +14,7 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Post
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
-from tests.simulation.clusters import CALM, crowd, formed, meshed
+from tests.simulation.clusters import CALM, crowd, formed
 from tests.simulation.talking import Talk
 from tests.support.core.core_handshake import rules
 from tests.support.core.frames import key_of
@@ -164,30 +163,6 @@ def test_messages_from_sender_with_wrong_clock_are_forwarded() -> None:
     cluster.hosts["n001"].skew = -3_600_000
     chatter(talk, ["n001"], rounds=2, apart=0.5)
     assert talk.judge() == 0
-
-
-class Earlier(Node):
-    """A node that behaves like an older release, which doesn't support application messages."""
-
-    def __init__(self, config: Config, rng: Random) -> None:
-        super().__init__(config, rng)
-        self._context.me = msgspec.structs.replace(self._context.me, capabilities=(NATIVE,))
-
-
-def test_older_release_does_not_relay_messages_and_recipient_reports_gap() -> None:
-    def make_node(config: Config, rng: Random) -> Node:
-        return (Earlier if config.node_id == "n000" else Node)(config, rng)
-
-    talk = Talk(cluster := Cluster(1, 3, make_node=make_node))
-    cluster.partition(["n001"], ["n002"])
-    cluster.start(apart=0.1)
-    cluster.run(30)
-    talk.send("n001")
-    cluster.run(30)
-    cluster.heal()
-    cluster.wait_for(lambda: meshed(cluster), within=60, every=0.5)
-    cluster.run(4)
-    assert (talk.heard("n000"), talk.heard("n002")) == ([], [DeliveryGap("n001")])
 
 
 class Liar(Node):

@@ -1,16 +1,11 @@
 """On slow or saturated connections, the data still arrives and no member is falsely suspected."""
 
-import json
-from random import Random
 from statistics import median
 
 import msgspec
 import pytest
 
-from gossip.core.config import Config
-from gossip.core.effects import Effect, NoticeKind, Send
-from gossip.core.events import Event, FrameReceived, Instant
-from gossip.core.node import Node
+from gossip.core.effects import NoticeKind
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 from tests.support.marks import mostly_full
@@ -20,38 +15,13 @@ THIN = Conditions(latency=0.15, jitter=0.02, bandwidth=16_000)
 LARGEST = 131_072
 
 
-class Earlier(Node):
-    """A node that, like older releases, ignores page size limits and doesn't announce
-    big frames.
-    """
-
-    def __init__(self, config: Config, rng: Random) -> None:
-        super().__init__(config, rng)
-        me = self._context.me
-        self._context.me = msgspec.structs.replace(me, capabilities=me.capabilities[:-1])
-
-    def handle(self, event: Event, now: Instant) -> list[Effect]:
-        if isinstance(event, FrameReceived) and isinstance(event.data, bytes):
-            frame = json.loads(event.data)
-            if isinstance(frame["data"], dict) and frame["data"].pop("room", None):
-                event = FrameReceived(event.link, json.dumps(frame).encode())
-        effects = super().handle(event, now)
-        return [
-            each for each in effects if not (isinstance(each, Send) and b"follows" in each.frame)
-        ]
-
-
 def text(size: int) -> bytes:
     return b'"%b"' % (b"x" * (size - 2))
 
 
-def near(size: int, count: int, value: int, *, seed: int = 1, earlier: bool = False) -> Cluster:
+def near(size: int, count: int, value: int, *, seed: int = 1) -> Cluster:
     """Return `size` running nodes with `count` values of `value` bytes, plus one unstarted host."""
-
-    def make(config: Config, rng: Random) -> Node:
-        return (Earlier if earlier and config.node_id != f"n{size:03}" else Node)(config, rng)
-
-    cluster = Cluster(seed, size + 1, make_node=make)
+    cluster = Cluster(seed, size + 1)
     cluster.start(*list(cluster.hosts)[:size])
     cluster.run(5)
     for number in range(count):
@@ -83,14 +53,13 @@ def assert_calm_until_equal(cluster: Cluster, *, within: float) -> None:
     assert opened(cluster) == before
 
 
-@pytest.mark.parametrize("earlier", [False, True], ids=["this release", "earlier release"])
 @pytest.mark.parametrize(("count", "value"), [(600, 1_000), (5, LARGEST)])
 @pytest.mark.parametrize("size", [1, 2])
 @pytest.mark.parametrize("seed", mostly_full(range(3)))
 def test_new_node_on_slow_connection_downloads_data_only_once(
-    seed: int, size: int, count: int, value: int, earlier: bool
+    seed: int, size: int, count: int, value: int
 ) -> None:
-    cluster = near(size, count, value, seed=seed, earlier=earlier)
+    cluster = near(size, count, value, seed=seed)
     before = cluster.world.network.traffic.bytes
     arrive(cluster, THIN)
     assert_calm_until_equal(cluster, within=60)
@@ -130,12 +99,11 @@ def test_writes_that_saturate_connection_cause_no_suspicion_or_reconnect(
 
 
 @pytest.mark.parametrize("line", [Conditions(bandwidth=2e6), THIN], ids=["fast", "thin"])
-@pytest.mark.parametrize("earlier", [False, True], ids=["this release", "earlier release"])
 @pytest.mark.full
 def test_failed_sync_source_is_suspected_and_sync_continues_from_other_peer(
-    line: Conditions, earlier: bool
+    line: Conditions,
 ) -> None:
-    cluster = near(2, 1_000, 1_000, earlier=earlier)
+    cluster = near(2, 1_000, 1_000)
     node = cluster.hosts[arrive(cluster, line)].node
     cluster.wait_for(lambda: any(node.entries()), within=20)
     cluster.kill("n000", dark=True)
@@ -144,11 +112,10 @@ def test_failed_sync_source_is_suspected_and_sync_continues_from_other_peer(
     cluster.wait_for(lambda: len(list(node.entries())) > min(held, 999), within=15, every=0.5)
 
 
-@pytest.mark.parametrize("earlier", [False, True], ids=["this release", "earlier release"])
 @pytest.mark.full
-def test_partition_from_sync_source_delays_fast_sync_only_by_seconds(earlier: bool) -> None:
+def test_partition_from_sync_source_delays_fast_sync_only_by_seconds() -> None:
     def seconds(seed: int) -> float:
-        cluster = near(2, 1_000, 1_000, seed=seed, earlier=earlier)
+        cluster = near(2, 1_000, 1_000, seed=seed)
         name = arrive(cluster, Conditions(bandwidth=2e6))
         cluster.wait_for(lambda: any(cluster.hosts[name].node.entries()), within=20)
         cluster.partition([name], ["n000"])

@@ -236,8 +236,8 @@ class LegacyNodes:
             if message.ttl is None or (message.ttl and link.dialed is None):
                 self._context.reject(link, "envelope", "a peer's own `join` must have a `ttl` of 0")
             # Decide whether this `join` describes the peer itself. If we opened the connection, the
-            # `join` must contain the address that we dialed. On such a connection, a version 0.1
-            # node sends its own `join`, but a TypeScript node only forwards those of others.
+            # `join` must contain the address that we dialed. On such a connection, a TypeScript
+            # node only forwards the `join` messages of others.
             own = message.ttl == 0 and link.dialed in (None, record.gossip_endpoint)
         else:
             own = record.node_id == link.peer

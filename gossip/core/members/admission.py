@@ -19,13 +19,10 @@ Otherwise, an attacker at a member's old address could relay the proof to that m
 impersonate both nodes. If the addresses differ, the dialer connects to the address in the challenge
 instead.
 
-Each node encrypts everything that it sends after its proof (see `gossip.core.wire.ciphers`). Older
-releases don't exchange shares, so only TLS can encrypt connections to them.
+Each node encrypts everything that it sends after its proof (see `gossip.core.wire.ciphers`).
 
 The first `join` is unencrypted, and the proofs cover only its node ID and its greeting. The
-acceptor therefore trusts none of its other fields, and waits for the second `join`. In `accept`
-mode, release 0.3.0 and earlier send no second `join`. For such a dialer, the acceptor uses the
-signed record from the first one.
+acceptor therefore trusts none of its other fields, and waits for the second `join`.
 
 In `require` mode, we send only these handshake frames to an unauthenticated peer. The servers rely
 on this to detect when a peer has authenticated (see `gossip.runtime.websocket.UnprovenInput`).
@@ -64,10 +61,9 @@ from gossip.core.members.member import read_row
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.reconnect import Reconnector
 from gossip.core.members.record import NodeKey, PeerRecord
-from gossip.core.replica.entries import Entry
 from gossip.core.wire import addresses, messages
 from gossip.core.wire.ciphers import KEY_SIZE, KeyPair
-from gossip.core.wire.encoding import encode_entry, framed
+from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Envelope, Greeting, Join
 
 PROOF_TIMEOUT = 5.0
@@ -79,11 +75,9 @@ _MAX_REFUSALS = 100
 """How many distinct log messages about refused peers to remember."""
 _NONCE_SIZE = 32
 _JOINS_AGAIN = "again-"
-"""A dialer starts its nonce with this prefix if it will repeat its `join` after authenticating.
+"""The prefix of our nonce, which announces that we will repeat our `join` after authenticating.
 
-We then wait for the repeated `join` instead of accepting the first, unencrypted one. A man in the
-middle can't remove the prefix, because the nonce is signed during authentication, even by older
-releases.
+Release 0.13.0 needs it. Otherwise, it accepts the first, unencrypted `join` in `accept` mode.
 """
 
 
@@ -108,13 +102,8 @@ class AdmissionControl:
         self._refusals = BoundedDict[str, float](_MAX_REFUSALS)
         """The monotonic time at which each message about a refused peer was last logged."""
         self._changed_at = -inf
-        self.on_authenticated: Callable[[Link, Join | None], None] = lambda *_: None
-        """Called when the authentication handshake on a connection has ended.
-
-        The second argument is normally None, because the dialer now repeats its `join`. Older
-        releases may not repeat it. For them, the argument is the signed part of the `join` that
-        started the handshake.
-        """
+        self.on_authenticated: Callable[[Link], None] = lambda _: None
+        """Called when the first handshake on a connection that we opened has ended."""
 
     @property
     def _rules(self) -> Rules:
@@ -187,7 +176,6 @@ class AdmissionControl:
                     node_key=join.greeting.node_key,
                     offered=self._key_pair(),
                     record=join.record,
-                    row=None if join.greeting.nonce.startswith(_JOINS_AGAIN) else join.row,
                 )
                 self._challenge(link)
                 return False
@@ -291,8 +279,9 @@ class AdmissionControl:
     def _respond_to_challenge(
         self, link: Link, handshake: Handshake, challenge: messages.Challenge
     ) -> None:
-        """Send our proof as the dialer, and start encrypting if the acceptor supports it."""
-        if not challenge.share:
+        """Send our proof as the dialer, and start encrypting."""
+        if link.joined:
+            # This challenge follows a key rotation, and the connection keeps its encryption keys.
             self._prove(link, handshake, DIALER, challenge.keys)
             return
         ours = self._key_pair()
@@ -305,13 +294,14 @@ class AdmissionControl:
         link.send_cipher, handshake.receive_cipher = ciphers
 
     def _respond_to_proof(self, link: Link, handshake: Handshake, proof: messages.Proof) -> None:
-        """Send our proof as the acceptor, and start encrypting if the dialer supports it."""
+        """Send our proof as the acceptor, and start encrypting."""
         if not proof.signature:
             # The peer declined to authenticate, so we decline too. The peer could be an attacker
             # that forwarded another node's `join`, and wants our proof to impersonate us to that
             # node.
             self._send_empty_proof(link)
-        elif handshake.offered is None or not handshake.share:
+        elif handshake.offered is None:
+            # This proof follows a key rotation, and the connection keeps its encryption keys.
             self._prove(link, handshake, ACCEPTOR, (proof.key,))
         elif both := handshake.agree(handshake.offered, proof.share, self._key_among((proof.key,))):
             self._prove(link, handshake, ACCEPTOR, (proof.key,))
@@ -357,38 +347,9 @@ class AdmissionControl:
                 link.proven = PeerCredentials(handshake.node_id, handshake.node_key, proof.key)
         if accepted:
             self._respond_to_proof(link, handshake, proof)
-        elif handshake.receive_cipher is not None:
+        elif not link.joined:
             link.receive_cipher = handshake.receive_cipher
-        if not link.closing:
-            self._complete(link, handshake)
-
-    def _complete(self, link: Link, handshake: Handshake) -> None:
-        try:
-            join = None if handshake.row is None else self._signed_join(handshake.row)
-        except EntryFault:
-            self.refuse(link, rejections.BAD_RECORD, handshake.who)
-            return
-        if join is not None and (reason := self._check_join(link, join)):
-            self.refuse(link, reason, handshake.who)
-        else:
-            self.on_authenticated(link, join)
-
-    def _signed_join(self, text: bytes) -> Join:
-        """Build a `join` from only the signed fields of a member row.
-
-        Raises `EntryFault` if the row is invalid.
-        """
-        if len(text) > self._context.config.limits.row:
-            # Reject an oversized row before `read_row` keeps all of it in its cache.
-            raise EntryFault("record")
-        row, record = read_row(text)
-        if row.expires_at is not None:
-            # Reject a row with an expiry, because a joining node wouldn't send one. An expiry means
-            # that the node has left, or that the row marks it as suspected, dead or forgotten. That
-            # status isn't signed, so anybody could have added it.
-            raise EntryFault("record")
-        signed = Entry(row.key, row.version, row.raw, None, self._context.now.wall, row.key)
-        return Join(record, encode_entry(signed))
+            self.on_authenticated(link)
 
     def _check_proof(self, handshake: Handshake, proof: messages.Proof, role: bytes) -> str | None:
         rules, key = self._rules, self._key_among((proof.key,))
@@ -530,7 +491,7 @@ class AdmissionControl:
         if 0 < len(clear) < len(links):
             yield Problem.UNENCRYPTED.reason(
                 f"Traffic to and from {abbreviate(clear, self._table.called)} isn't encrypted."
-                " Upgrade gossipnode there, and set the cluster key."
+                " Set the cluster key there. A legacy node must be upgraded first."
             )
 
 

@@ -132,10 +132,6 @@ class Handshake(msgspec.Struct, kw_only=True):
     ends."""
     record: PeerRecord | None = None
     """The dialer's unverified record. The acceptor uses it in log messages during the handshake."""
-    row: bytes | None = None
-    """The dialer's member table entry, from the `join` that started the handshake. This is None if
-    the dialer announced that it will repeat its `join` after authenticating.
-    """
 
     @property
     def who(self) -> PeerRecord | str:

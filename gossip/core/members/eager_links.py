@@ -12,12 +12,9 @@ Our choice never depends on a peer's choice. A peer that keeps changing its choi
 flag on this node, and causes no further work.
 """
 
-from itertools import count
-
 from gossip.core.context import LOSSY_FOR, Context
 from gossip.core.links import Link
 from gossip.core.members.member_list import MemberList
-from gossip.core.members.record import EAGER
 from gossip.core.members.sizes import EAGER_DEGREE, EAGER_DEGREE_IN_MESH, SPARSE_DEGREE
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Eager
@@ -26,19 +23,8 @@ from gossip.core.wire.messages import Eager
 def choose_eager_links(context: Context, table: MemberList) -> None:
     """Choose the connections for forwarding entries, and notify the peers of any change."""
     meshed = table.linked_to_all()
-    left = wanted = _wanted(context, table, meshed=meshed)
-    rank_among_older = count()
-    for rank, link in enumerate(_ranked(context, table, meshed=meshed)):
-        member = table.get(link.peer or "")
-        if member is None or EAGER not in member.record.capabilities:
-            # This peer runs an older release that can't request forwarded entries, so decide for
-            # it. In a full mesh of 32 or more nodes, forward to it if its ID is among the closest
-            # to ours. Otherwise, forward to at most a dozen such peers.
-            if meshed and table.paced:
-                link.chosen = rank < 3 * wanted
-            else:
-                link.chosen = next(rank_among_older) < SPARSE_DEGREE
-            continue
+    left = _wanted(context, table, meshed=meshed)
+    for link in _ranked(context, table, meshed=meshed):
         # Tell the peer if we start or stop choosing its connection for forwarding. Postpone the
         # change while sending is blocked, or these messages would pile up in the send queue.
         if link.chosen != (left > 0) and link.blocked_since is None:

@@ -20,19 +20,12 @@ from gossip.core.members.admission import AdmissionControl
 from gossip.core.members.eager_links import choose_eager_links
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.reconnect import Reconnector
-from gossip.core.members.record import MESH, PeerRecord
+from gossip.core.members.record import PeerRecord
 from gossip.core.members.sizes import CROWDED_DEGREE, SPARSE_DEGREE
 from gossip.core.replica.anti_entropy import AntiEntropy
-from gossip.core.replica.digests import Root, Stage
+from gossip.core.replica.digests import Stage
 from gossip.core.wire.encoding import encode_entry
 from gossip.core.wire.messages import Envelope, Join, Roots
-
-_UNKNOWN_ROOT = Root(0, "0", stage=Stage.FETCHING)
-"""A placeholder for a peer's root hash until the real one arrives.
-
-It says that the peer is downloading data (`FETCHING`), which stops this node from bootstrapping a
-new cluster in the meantime.
-"""
 
 
 class JoinHandler:
@@ -68,25 +61,6 @@ class JoinHandler:
         else:
             self._send_join(link)
 
-    def on_authenticated(self, link: Link, signed: Join | None) -> None:
-        """Continue the handshake after authentication.
-
-        The node that opened the connection normally sends a second `join` after authenticating. If
-        it won't, `signed` holds the signed part of its first `join`, which we use instead.
-        """
-        if link.joined:
-            return
-        if link.dialed is not None:
-            self.introduce(link)
-        elif signed is not None:
-            link.sync("data").root = _UNKNOWN_ROOT
-            self._accept(link, signed)
-            # We need the peer's root hashes, but those in its `join` weren't signed. The peer
-            # may not resend them before its next gossip round, so start an anti-entropy pull, whose
-            # first response includes them.
-            for anti_entropy in self._data, self._members:
-                anti_entropy.pull_from(link, lambda _complete: None)
-
     def _send_join(self, link: Link) -> None:
         context = self._context
         if link.closing or self._table.own.row is None:
@@ -108,9 +82,6 @@ class JoinHandler:
             return
         if link.dialed is None:
             link.join_id = message.id
-        self._accept(link, join)
-
-    def _accept(self, link: Link, join: Join) -> None:
         context, node_id = self._context, join.record.node_id
         if node_id == context.config.node_id:
             self._table.own.on_id_conflict(join.record.gossip_endpoint)
@@ -119,10 +90,6 @@ class JoinHandler:
         new = self._table.get(node_id) is None
         context.links.identify(link, node_id)
         link.native = True
-        # A peer with the `MESH` capability warns us before it sends a large frame. Record that now.
-        # Otherwise, we would blame each of its late responses on an unannounced large frame, and
-        # tell all peers that our network is busy.
-        link.timing.announces = MESH in join.record.capabilities
         try:
             self._table.introduced(link, join.row or b"")
         except EntryFault as fault:

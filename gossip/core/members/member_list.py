@@ -15,8 +15,8 @@ from gossip.core.context import Context
 from gossip.core.effects import Notice, NoticeKind, StorePeer
 from gossip.core.health import Problem
 from gossip.core.members.member import Member, Status, Verdict, verdict_of
-from gossip.core.members.record import MESH, PeerRecord
-from gossip.core.members.sizes import FEW_PEERS, OLDER_MESH_DEGREE, PACED_FROM, SPARSE_DEGREE
+from gossip.core.members.record import PeerRecord
+from gossip.core.members.sizes import FEW_PEERS, PACED_FROM, SPARSE_DEGREE
 from gossip.core.members.tags import notify_change
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
@@ -41,8 +41,6 @@ class MemberList:
         self._members: dict[str, Member] = {}
         self._of_status: dict[Status, dict[str, Member]] = {status: {} for status in Status}
         self._native: dict[str, Member] = {}
-        self._older: dict[str, Member] = {}
-        """The active members on an older gossipnode release, without the `MESH` capability."""
         self._unreachable: dict[str, Member] = {}
         self._lately: dict[str, Member] = {}
         """The members that recently became suspected or lost. `in_minority` removes old entries."""
@@ -182,14 +180,9 @@ class MemberList:
     # Cluster size and hop limits
 
     @property
-    def mesh_degree(self) -> int:
-        """The maximum number of other members for which the cluster forms a full mesh."""
-        return OLDER_MESH_DEGREE if self._older else self._config.limits.full_mesh
-
-    @property
     def sparse(self) -> bool:
         """Whether the cluster is too large for a full mesh."""
-        return len(self._native) > self.mesh_degree
+        return len(self._native) > self._config.limits.full_mesh
 
     @property
     def paced(self) -> bool:
@@ -230,10 +223,7 @@ class MemberList:
         for each, members in self._of_status.items():
             _list(members, node_id, member if status is each else None)
         active = member if status is Status.ACTIVE else None
-        native = active if active and active.record.native else None
-        _list(self._native, node_id, native)
-        older = native and MESH not in native.record.capabilities
-        _list(self._older, node_id, native if older else None)
+        _list(self._native, node_id, active if active and active.record.native else None)
         _list(self._unreachable, node_id, active if active and active.unreachable else None)
         _list(self._lately, node_id, member if status in _SILENT else None)
         if node_id in self._indexed:

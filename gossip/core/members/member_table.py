@@ -194,11 +194,11 @@ class MemberTable(MemberList):
                 return False
         elif conflicts_with_live_member(record, known):
             raise EntryFault("record")
-        sender = self._members.get(link.peer or "")
-        who = link.peer if sender is None else sender.record.called
         if known is not None:
             self._trust_if_late(known, row)
-        self._merge(row, record, loopback=link.loopback, why=f"reported by {who}")
+        self._merge(
+            row, record, loopback=link.loopback, why=f"reported by {self.called(link.peer)}"
+        )
         new_record = ends is None or known is None
         if new_record and (member := self._members.get(row.key)) and not member.responsive:
             member.heard_through = link.peer or ""
@@ -299,11 +299,6 @@ class MemberTable(MemberList):
         """Record a peer's clock from the timestamp of a `join`, a heartbeat or a gossip round."""
         if (member := self._members.get(link.peer or "")) is not None:
             self.clocks.observe(member, timestamp, late=late)
-
-    def heartbeat_interval_of(self, link: Link) -> int:
-        """Return the heartbeat interval that a peer announces in milliseconds, or 0 if none."""
-        member = self._members.get(link.peer or "")
-        return 0 if member is None else member.record.heartbeat
 
     def unlinked(self, member: Member) -> None:
         """Handle the loss of a member's last connection. Gossip now determines its status."""
@@ -504,14 +499,9 @@ class MemberTable(MemberList):
         self.broadcaster.push(row, links, self._most_hops(), text)
 
     def leave(self) -> None:
-        """Send the signed row that announces this node's departure to our non-legacy peers.
-
-        The row travels in a `leave` message. Release 0.8 and earlier would treat that message as
-        coming from a legacy node, and forget our address. Those peers, which announce no heartbeat
-        interval, receive the row in an ordinary `sync` message instead.
-        """
+        """Send the signed row that announces this node's departure to our non-legacy peers."""
         context, row = self._context, self.own.leave()
-        links = [link for link in context.links.native() if self.heartbeat_interval_of(link)]
+        links = context.links.native()
         for link in links:
             self.broadcaster.unqueue(link, [row])
         self.broadcaster.flush()

@@ -50,8 +50,7 @@ REQUEST_INTERVAL = 30.0
 class _MissingMember(msgspec.Struct):
     record: PeerRecord
     row: Entry | None
-    """The member's stored row. It is None for legacy nodes, and for active members that were stored
-    by an older release."""
+    """The member's stored row. It is None for legacy nodes, and for members stored without one."""
     publish_at: float = inf
     """The monotonic time at which to tell the cluster that the member is dead.
 

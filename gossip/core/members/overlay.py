@@ -1,7 +1,7 @@
 """The overlay network: how many connections a node keeps (its degree), and to which members.
 
-In a cluster of up to 64 nodes, each node connects to all members (see `mesh_degree`), so that a
-write needs only one hop. In a larger cluster, each node connects to a dozen random members.
+In a cluster of up to 64 nodes, each node connects to all members (see `Limits.full_mesh`), so that
+a write needs only one hop. In a larger cluster, each node connects to a dozen random members.
 
 A node also occasionally connects to another random member, so that every member is monitored and
 the graph stays random. Probing all unconnected members instead would cost each node a request per
@@ -173,7 +173,7 @@ class Overlay:
     def _prune(self) -> None:
         """Close some links if there are too many."""
         # Keep the full mesh until the cluster exceeds the size limit by more than `SLACK`.
-        sparse = len(self._table.native()) > self._table.mesh_degree + SLACK
+        sparse = len(self._table.native()) > self._context.config.limits.full_mesh + SLACK
         surplus = len(self._links.native()) - SPARSE_DEGREE - SLACK
         if not sparse or surplus <= 0:
             return

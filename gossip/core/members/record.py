@@ -19,16 +19,13 @@ from gossip.core.wire import addresses, fields
 from gossip.core.wire.fields import MALFORMED, to_json
 
 NATIVE = "gx2"
-"""The capability of nodes that sign their records. `gx1` marks nodes of version 0.1, which do not,
-and count as legacy nodes."""
-CONFIRMS = "keep1"
-"""The capability of nodes that can confirm that they have stored a write. This is needed for writes
-with `copies`, and for handing over data at shutdown."""
-MESH = "mesh64"
-"""The capability of nodes that form a full mesh in clusters of up to 64 nodes. Older releases do so
-only up to 31 nodes."""
-EAGER = "eager1"
-"""The capability of nodes that choose the connections on which they receive forwarded entries."""
+"""The capability of nodes that sign their records. A node without it counts as a legacy node."""
+CAPABILITIES = NATIVE, "post1", "keep1", "eager1", "mesh64"
+"""The capabilities that this node announces.
+
+Every native node has all of them, so we check only for `NATIVE`. Release 0.13.0 checks the others
+before it sends messages, asks for copies, chooses eager links or forms a full mesh of 64 nodes.
+"""
 
 CACHED_RECORDS = 4_096
 """How many decoded records, and how many decoded member rows, a process caches.
@@ -101,8 +98,7 @@ class PeerRecord(
     heartbeat: int = 0
     """The node's heartbeat interval, in milliseconds.
 
-    It is 0 for release 0.8 and earlier. By default, those releases send heartbeats only to legacy
-    peers. They also don't understand a signed `leave`.
+    It is 0 for a legacy node. Release 0.13.0 sends no `leave` to a native peer that omits it.
     """
     incarnation: int = 0
     """A sequence number that increases each time that the node publishes its record."""

@@ -56,7 +56,6 @@ OTHER_CHALLENGER: Final = (
 )
 EARLY_JOIN: Final = f"it joined before it had authenticated. {_TAMPERING}"
 BAD_SHARE: Final = f"it sent an invalid key for encrypting the connection. {_TAMPERING}"
-BAD_RECORD: Final = f"it sent an invalid description of itself. {_TAMPERING}"
 BAD_MAC: Final = f"its authentication message doesn't match the cluster key. {_TAMPERING}"
 BAD_SIGNATURE: Final = f"its authentication message has an invalid signature. {_TAMPERING}"
 

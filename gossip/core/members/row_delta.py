@@ -5,8 +5,6 @@ unchanged, and a refutation changes only its incarnation. Both are therefore sen
 row whose value is only the signature. The receiver rebuilds the row from its own copy of the
 record, even if it has missed an earlier refutation. A receiver without the record drops the delta,
 and receives the full row later through anti-entropy.
-
-Releases up to 0.6 send a suspicion with an empty value instead.
 """
 
 import re
@@ -82,8 +80,5 @@ def _decode(text: bytes) -> Entry:
 @lru_cache(maxsize=_CACHE_SIZE)
 def _restore(text: bytes, held: Entry) -> bytes:
     row = _decode(text)
-    signature, known = _sealed(row), _sealed(held)
-    if not signature and incarnation_of(held) != incarnation_of(row):
-        raise EntryFault("record")
-    sealed = signature + _renewed(known, row) if signature else known
+    sealed = _sealed(row) + _renewed(_sealed(held), row)
     return encode_entry(msgspec.structs.replace(row, raw=to_json(sealed)))

@@ -5,7 +5,6 @@
                                      members and sees little or no packet loss
     from 32    `PACED_FROM`          *paced*: connection attempts are limited, pushes have a
                                      stricter rate limit, and writes are always forwarded
-    from 32    `OLDER_MESH_DEGREE`   *sparse*, if a member of release 0.3 or earlier is active
     from 65    `Limits.full_mesh`    *sparse*: each node aims for only `SPARSE_DEGREE` connections
     from 71    the same + `SLACK`    nodes start to close their surplus connections
 
@@ -14,11 +13,6 @@ the other members, so they exclude the node itself.
 """
 
 PACED_FROM = 31
-OLDER_MESH_DEGREE = 30
-"""The maximum number of peers in a full mesh while a member of release 0.3 or earlier is active.
-
-It replaces `Limits.full_mesh`, because that member would close any additional connections.
-"""
 SPARSE_DEGREE = 12
 """How many connections a node aims for in a partial mesh. With this many, a node is very likely to
 stay connected even if half of the cluster fails."""

@@ -11,9 +11,6 @@ node therefore sends these unsolicited acks:
     ack             Sent up to twice per probe period by a node that is receiving a stream of
                     frames. It has `waiting` set if the stream is delaying a ping.
 
-Older releases don't announce large frames, so we allow time for a large response whenever we
-request data from such a peer. Those releases treat any ack as a sign of life.
-
 A saturated network delays all of a node's connections, and drops some of their packets. So while a
 node's network is busy, that node and its peers give each other a few extra seconds to respond.
 """
@@ -99,10 +96,7 @@ class SlowLinks:
 
         This doesn't apply while the peer is suspected.
         """
-        timing, now = link.timing, self._context.now.monotonic
-        if now >= max(
-            [link.received + timing.announced / MIN_RATE, *timing.response_deadline.values()]
-        ):
+        if self._context.now.monotonic >= link.received + link.timing.announced / MIN_RATE:
             return False
         member = self._table.get(link.peer or "")
         return member is not None and member.verdict is Verdict.ALIVE
@@ -145,7 +139,6 @@ class SlowLinks:
         """Record what a peer's ack says about congestion and about a large frame that follows."""
         now = self._context.now.monotonic
         if ack.follows:
-            link.timing.announces = True
             link.timing.announced = min(ack.follows, self._context.config.limits.frame_sent)
             self._start_polling()
         elif link.blocked_since is not None:
@@ -161,22 +154,6 @@ class SlowLinks:
         if ack.waiting:
             self._busy_at = now
             self._start_polling()
-
-    def expect(self, link: Link, name: str, size: int) -> None:
-        """Allow time for a response of `size` bytes from a peer that doesn't announce big frames.
-
-        `name` identifies the replicated set that the request is about.
-        """
-        if not link.timing.announces:
-            by, held = self._context.now.monotonic + size / MIN_RATE, link.timing.response_deadline
-            # Never shorten the deadline, because the response to an abandoned request may still be
-            # in transit.
-            held[name] = max(by, held.get(name, by))
-            self._start_polling()
-
-    def on_response(self, link: Link, name: str) -> None:
-        """Clear the deadline that `expect` set, because the response has arrived."""
-        link.timing.response_deadline.pop(name, None)
 
     def _start_polling(self) -> None:
         if not self._polling:

@@ -34,7 +34,6 @@ from msgspec import Raw
 from gossip.core.context import Context
 from gossip.core.events import LinkId
 from gossip.core.links import Link, SyncState
-from gossip.core.members.slow_links import SlowLinks
 from gossip.core.replica.broadcast import PAGE, Broadcaster
 from gossip.core.replica.digests import Root, element_of, end_of, ranges_of
 from gossip.core.replica.entries import Entry
@@ -88,7 +87,7 @@ are few.
 _NO_ELEMENTS = pack([0], RANGE), pack([end_of(0)])
 """Placeholder values for `ranges` and `start` when we request a peer's whole set in key order.
 
-They select no entries, so an older release that doesn't support key order returns an empty page.
+The peer ignores them, but release 0.13.0 rejects a request without `ranges`.
 """
 
 Request: TypeAlias = SketchRequest | PageRequest
@@ -116,9 +115,8 @@ class _Pull(msgspec.Struct):
 class AntiEntropy:
     """Compares one replicated set with the peers' copies, and pulls the entries that differ."""
 
-    def __init__(self, context: Context, broadcaster: Broadcaster, slow_links: SlowLinks) -> None:
+    def __init__(self, context: Context, broadcaster: Broadcaster) -> None:
         self._context = context
-        self._slow_links = slow_links
         self.broadcaster = broadcaster
         self._state = broadcaster.state
         self.on_peer_root: Callable[[Link, Root], None] = lambda *_: None
@@ -305,9 +303,8 @@ class AntiEntropy:
             self._end(pull, complete=ended.value)
             return
         pull.requested_at, size = self._context.now.monotonic, _size_of(pull.request)
-        pull.size = size + _size_of_response(pull.request, pull.link)
+        pull.size = size + _size_of_response(pull.request)
         self._sync(pull.link).unanswered[type(pull.request)] = pull.requested_at, size
-        self._slow_links.expect(pull.link, self.broadcaster.name, pull.size)
         self.broadcaster.send_exchange(pull.link, pull.request)
 
     def on_response(self, link: Link, response: Cells | EntryPage) -> None:
@@ -336,7 +333,6 @@ class AntiEntropy:
         full = isinstance(response, EntryPage) and bool(response.next)
         took = self._context.now.monotonic - requested_at
         link.timing.throughput.note(size + _size_of(response), took, full=full)
-        self._slow_links.on_response(link, self.broadcaster.name)
         return True
 
     def _continue(self, pull: _Pull, request: PageRequest, page: EntryPage) -> Iterator[None]:
@@ -487,9 +483,5 @@ def _size_of(exchange: Request | Cells | EntryPage) -> int:
             return 0
 
 
-def _size_of_response(request: Request, link: Link) -> int:
-    if isinstance(request, SketchRequest):
-        return _width(request.parts) * 4 // 3
-    # Older releases ignore the requested page size (`room`), and send a full page. We recognize
-    # them because they don't announce large frames.
-    return request.room if link.timing.announces else PAGE
+def _size_of_response(request: Request) -> int:
+    return _width(request.parts) * 4 // 3 if isinstance(request, SketchRequest) else request.room

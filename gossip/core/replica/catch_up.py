@@ -2,8 +2,8 @@
 
 A node is *complete* once it has pulled the data from the complete peer with the most entries, and
 has written that data to disk. It stays complete across restarts. Each root hash shows whether its
-sender is complete. Legacy nodes, and older releases that don't report this, always count as
-complete. `phases` lists the states that a node goes through.
+sender is complete. Legacy nodes always count as complete. `phases` lists the states that a node
+goes through.
 
 A node may bootstrap a cluster by mistake, because an existing cluster was unreachable. So a *young*
 node, which has spent less than `ESTABLISHED_AFTER` seconds connected to complete peers, catches up
@@ -134,9 +134,7 @@ class CatchUp:
 
     def store(self) -> None:
         """Save the time spent connected to fully synced peers, so that it survives a restart."""
-        context = self._context
-        contact = context.sync_status.contact and context.now.wall
-        context.remember(together=self._together, contact=contact)
+        self._context.remember(together=self._together)
 
     @property
     def stale(self) -> Mark | None:

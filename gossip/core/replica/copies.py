@@ -1,7 +1,7 @@
 """Write acknowledgements: a write can wait until other nodes have stored copies of it.
 
-The write is first committed on this node, as usual. Then, instead of the normal push, the connected
-peers that support confirmation receive the entries in `keep` frames. Each peer merges the entries,
+The write is first committed on this node, as usual. Then, instead of the normal push, all peers
+except for legacy nodes receive the entries in `keep` frames. Each peer merges the entries,
 commits its current entries for those keys, and responds to each frame. A peer that already has a
 newer entry therefore confirms too. Once a peer has confirmed, its readers see the write or a newer
 one.
@@ -31,7 +31,6 @@ from gossip.core.events import LinkId, RequestId, WriteRequested
 from gossip.core.links import Link
 from gossip.core.members.member import Status
 from gossip.core.members.member_list import MemberList
-from gossip.core.members.record import CONFIRMS
 from gossip.core.members.slow_links import send_announced
 from gossip.core.replica.broadcast import Broadcaster
 from gossip.core.replica.entries import Entry
@@ -46,12 +45,6 @@ _REQUEST_OVERHEAD = 600
 """The bytes that each request adds towards the `copies_bytes` limit, in addition to its entries.
 This also limits the number of requests without entries.
 """
-
-
-def confirms(table: MemberList, link: Link) -> bool:
-    """Whether the peer on this link can confirm that it has stored entries."""
-    member = table.get(link.peer or "")
-    return member is not None and CONFIRMS in member.record.capabilities
 
 
 def _weight(entries: Iterable[Entry]) -> int:
@@ -131,19 +124,14 @@ class CopyRequests:
         )
         return copied
 
-    def _confirming_links(self) -> list[Link]:
-        """Return the connections to the peers that support write confirmation."""
-        return [link for link in self._context.links.native() if confirms(self._table, link)]
-
     def _require_count(self, wanted: int) -> int:
-        active = sum(
-            self._status(link.peer or "") is Status.ACTIVE for link in self._confirming_links()
-        )
-        if 1 + active < wanted:
+        links = self._context.links.native()
+        available = 1 + sum(self._status(link.peer or "") is Status.ACTIVE for link in links)
+        if available < wanted:
             raise WriteRefused(
                 "copies",
-                f"{wanted} copies were asked for, but only {1 + active} can be confirmed:"
-                " by this node, and by its connected peers that are neither older nor legacy nodes",
+                f"{wanted} copies were asked for, but only {available} can be confirmed, because"
+                " too few nodes are connected (legacy nodes don't count)",
             )
         return wanted
 
@@ -151,10 +139,6 @@ class CopyRequests:
         if (stale := self._stale()) is not None:
             raise WriteRefused("copies", f"this node may not know all members: {stale}")
         records = [member.record for member in self._table.native()]
-        if old := [each.called for each in records if CONFIRMS not in each.capabilities]:
-            raise WriteRefused(
-                "copies", f"older members cannot confirm a copy: {abbreviate(old, str)}"
-            )
         linked = {link.peer for link in self._context.links.native()}
         if far := [each.called for each in records if each.node_id not in linked]:
             raise WriteRefused(
@@ -194,7 +178,7 @@ class CopyRequests:
             number = next(self._numbers)
             write.frames[number] = framed(Keep(number, tuple(map(Raw, page)), hops))
             self._by_frame[number] = write
-        self._advance(write, self._confirming_links())
+        self._advance(write)
         self._set_timer()
         return True
 
@@ -208,13 +192,13 @@ class CopyRequests:
         while page := self._broadcaster.page(rest, most):
             yield page
 
-    def _advance(self, write: _PendingWrite, confirming: list[Link]) -> None:
+    def _advance(self, write: _PendingWrite) -> None:
         """Send the write on writable links that still need it, or reply if the wait is over."""
         if not isinstance(write.wanted, int):
             # A member that has left gracefully serves no reads, so it needs no copy.
             write.wanted = {it for it in write.wanted if self._status(it) is not Status.INACTIVE}
         responded = write.stored | write.refused
-        awaited = [link for link in confirming if link.peer not in responded]
+        awaited = [link for link in self._context.links.native() if link.peer not in responded]
         if write.enough or not awaited:
             self._end(write, "no other peer can confirm")
             return
@@ -230,10 +214,8 @@ class CopyRequests:
 
         If we have another connection to a peer that hasn't responded, resend the writes on it.
         """
-        if self._waiting:
-            confirming = self._confirming_links()
-            for write in list(self._waiting.values()):
-                self._advance(write, confirming)
+        for write in list(self._waiting.values()):
+            self._advance(write)
 
     def on_response(self, link: Link, response: Kept) -> None:
         """Record a peer's response to one frame. Responses after the client's reply are ignored."""
@@ -245,7 +227,7 @@ class CopyRequests:
             if numbers:
                 return
         (write.stored if response.stored else write.refused).add(link.peer or "")
-        self._advance(write, self._confirming_links())
+        self._advance(write)
 
     def stop(self) -> None:
         """At shutdown, stop waiting for peers to confirm writes, and reply to the clients."""
@@ -271,25 +253,23 @@ class CopyRequests:
         for number in write.frames:
             del self._by_frame[number]
         self._bytes -= _weight(write.copied)
-        copies, detail = 1 + len(write.stored), ""
-        if not write.enough:
-            wanted = write.wanted
-            of = wanted if isinstance(wanted, int) else 1 + len(wanted | write.stored)
-            detail = f"the write is made and spreads, but has only {copies} of {of} copies: {why}"
-            if not isinstance(wanted, int) and (silent := wanted - write.stored - write.refused):
-                detail += f"; not confirmed by {abbreviate(sorted(silent), self._display_name)}"
-            if write.refused:
-                detail += (
-                    f"; {abbreviate(sorted(write.refused), self._display_name)} could not store it"
-                )
+        copies = 1 + len(write.stored)
+        detail = "" if write.enough else self._explain_too_few(write, why)
         reply = Reply(
             write.request, write.results, detail=detail, copies=copies, confirmed=write.enough
         )
         self._context.emit(reply)
 
-    def _display_name(self, peer: str) -> str:
-        member = self._table.get(peer)
-        return peer if member is None else member.record.called
+    def _explain_too_few(self, write: _PendingWrite, why: str) -> str:
+        wanted, called = write.wanted, self._table.called
+        of = wanted if isinstance(wanted, int) else 1 + len(wanted | write.stored)
+        has = 1 + len(write.stored)
+        detail = f"the write was saved and will replicate, but has only {has} of {of} copies: {why}"
+        if not isinstance(wanted, int) and (silent := wanted - write.stored - write.refused):
+            detail += f"; not confirmed by {abbreviate(sorted(silent), called)}"
+        if write.refused:
+            detail += f"; {abbreviate(sorted(write.refused), called)} could not store it"
+        return detail
 
 
 class CopyResponder:

@@ -5,9 +5,8 @@ these peers pulls the missing entries as soon as it can, waits until all of its 
 and confirms. One confirmation is enough. If the root hashes are equal, the peer skips the pull but
 must still confirm, because a root hash doesn't show what is on disk.
 
-A peer that is still catching up may confirm too, because its disk then has all our entries. A peer
-that runs an older release can only report that it has received the entries. The node therefore
-prefers newer peers, and warns the operator if none of them confirms.
+A peer that is still catching up may confirm too, because its disk then has all our entries. The
+node warns the operator if no peer confirms.
 
 A new node that stops during its first download doesn't warn if all of its entries came from peers,
 and a peer with the cluster's data is still running.
@@ -24,7 +23,6 @@ from gossip.core.links import Link
 from gossip.core.members.member import Status
 from gossip.core.members.member_list import MemberList
 from gossip.core.replica.anti_entropy import AntiEntropy
-from gossip.core.replica.copies import confirms
 from gossip.core.replica.digests import Root, Stage
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.wire.messages import Pulled, RootExchange
@@ -54,8 +52,6 @@ class Handover:
         self._pending: dict[LinkId, Link] = {}
         """The links on which we wait for a response."""
         self._tried: set[LinkId] = set()
-        self._received = False
-        """Whether a peer of an earlier release has all our entries, at least in memory."""
         self._peer_lost = False
         """Whether a peer that we asked went away without leaving gracefully."""
         self._had_peer = False
@@ -78,27 +74,19 @@ class Handover:
         """
         self._leaving = True
         self._broadcaster.flush()
-        ours = self._broadcaster.state.root
-        if ours.n == 0:
+        if len(self._broadcaster.state) == 0:
             self._end()
             return
-        older = [link for link in self._staying_links() if not confirms(self._table, link)]
-        self._received = any(link.data_root.equals(ours) for link in older)
         self._context.set_timer("handover", HANDOVER_TIMEOUT, self._give_up)
         self._request()
-
-    def _staying_links(self) -> list[Link]:
-        return [link for link in self._context.links.native() if not link.leaves]
 
     def _request(self) -> None:
         """Ask more peers to store our entries, until `_FANOUT` requests are pending.
 
         End the handover if no peer is left that is worth asking or waiting for.
         """
-        links = [link for link in self._staying_links() if link.id not in self._tried]
-        if self._received:
-            links = [link for link in links if confirms(self._table, link)]
-            self._pending = {n: it for n, it in self._pending.items() if confirms(self._table, it)}
+        staying = (link for link in self._context.links.native() if not link.leaves)
+        links = [link for link in staying if link.id not in self._tried]
         for link in sorted(links, key=self._rank)[: _FANOUT - len(self._pending)]:
             self._pending[link.id] = link
             self._tried.add(link.id)
@@ -107,7 +95,7 @@ class Handover:
             )
         if self._pending:
             return
-        if self._received or self._may_be_cut_off():
+        if self._may_be_cut_off():
             self._give_up()
         else:
             # Finish without a warning, because no handover is expected. Any other members are
@@ -133,23 +121,14 @@ class Handover:
             self._peer_lost or member_unlinked or member_silent or no_peer_reached or not_caught_up
         )
 
-    def _rank(self, link: Link) -> tuple[bool, bool, bool, int]:
+    def _rank(self, link: Link) -> tuple[bool, bool, int]:
         root, silent = link.data_root, not self._broadcaster.is_responsive(link)
-        return silent, not confirms(self._table, link), root.stage is not Stage.COMPLETE, -root.n
+        return silent, root.stage is not Stage.COMPLETE, -root.n
 
     def on_response(self, link: Link, response: Pulled) -> None:
-        """Handle a peer's response to our handover request.
-
-        If the peer has saved our entries to disk, the handover is finished. If the peer has only
-        received them, try other peers.
-        """
-        if self._pending.pop(link.id, None) is None:
-            return
-        if response.stored:
+        """Finish the handover if a peer that we asked has saved our entries to disk."""
+        if response.stored and link.id in self._pending:
             self._end()
-        else:
-            self._received = True
-            self._request()
 
     def gone(self, link: Link) -> None:
         """Stop waiting for a peer that has disconnected or is shutting down, and ask another."""
@@ -163,24 +142,13 @@ class Handover:
     def _give_up(self) -> None:
         if self._over:
             return
-        if self._has_only_downloaded():
-            self._end()
-            return
-        if self._received:
-            kind = NoticeKind.HANDED_OVER_UNCONFIRMED
-            detail = (
-                "A peer has received all of this node's data, but runs an older release that can't"
-                " confirm saving it. Check that the peer is still running before you delete this"
-                " node's data directory."
-            )
-        else:
-            kind = NoticeKind.NOT_HANDED_OVER
+        if not self._has_only_downloaded():
             detail = (
                 "No peer confirmed that it has all of this node's data, so some writes may exist"
                 " only here. Keep the data directory, and start this node again while a peer is"
                 " running."
             )
-        self._context.notice(kind, self._context.config.node_id, detail)
+            self._context.notice(NoticeKind.NOT_HANDED_OVER, self._context.config.node_id, detail)
         self._end()
 
     def _has_only_downloaded(self) -> bool:

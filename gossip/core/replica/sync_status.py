@@ -11,7 +11,7 @@ separate cluster by mistake. Every node retries its unreachable bootstrap peers 
 class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):
     """How complete the data in a node's database is.
 
-    The defaults describe a database that was written by an older release.
+    The defaults apply to a stored status that omits a field, and to a database without a status.
     """
 
     complete: bool = True
@@ -21,11 +21,8 @@ class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):
     floor: int = 0
     """The Unix time in milliseconds up to which tombstones have been discarded."""
     contact: int | None = None
-    """None until the node first finds or starts a cluster, and then a Unix time in milliseconds.
-
-    Only release 0.3.0 uses the time itself. We keep updating it in case of a downgrade, because
-    that release withholds keys from its peers if this time is earlier than `floor`.
-    """
+    """When the node last found or started a cluster, as Unix time in milliseconds, or None if it
+    never has."""
     withheld: tuple[str, ...] = ()
     """The keys that release 0.3.0 withheld from its peers. They are logged and cleared at
     startup.

@@ -17,6 +17,6 @@ empty frame that repeats the last sequence number.
 Start reading at `UserMessages` in `outbound`.
 """
 
-from gossip.core.user_messages.items import CAPABILITY, DeliveredMessage, DeliveryGap, Outgoing
+from gossip.core.user_messages.items import DeliveredMessage, DeliveryGap, Outgoing
 
-__all__ = ["CAPABILITY", "DeliveredMessage", "DeliveryGap", "Outgoing"]
+__all__ = ["DeliveredMessage", "DeliveryGap", "Outgoing"]

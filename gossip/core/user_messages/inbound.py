@@ -18,7 +18,7 @@ from gossip.core.members.admission_rules import Admission
 from gossip.core.members.member import Member
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.record import bound_id
-from gossip.core.user_messages.items import CAPABILITY, DeliveredMessage, DeliveryGap
+from gossip.core.user_messages.items import DeliveredMessage, DeliveryGap
 from gossip.core.wire.messages import Post
 
 _OVERHEAD = 200
@@ -130,7 +130,7 @@ class _Sender(msgspec.Struct, gc=False):
     """Identifies the sender's latest known process. The value changes when the sender restarts.
 
     This can be newer than `listed`, because a frame may arrive before the member table is updated.
-    It is 0 if the sender runs an earlier release that doesn't report the value.
+    It is 0 if a legacy node has taken over the sender's ID.
     """
     previous: int = 0
     streams: dict[str, ReorderBuffer] = {}
@@ -275,7 +275,7 @@ class InboundStreams:
                 if sender.last_received_at > before:
                     continue
                 self._end(node_id, self._senders.pop(node_id))
-            elif member is not None and (sender or CAPABILITY in member.record.capabilities):
+            elif member is not None and (sender or member.record.native):
                 self._sender_state(member)
             del self._changed[node_id]
 

@@ -2,8 +2,6 @@
 
 import msgspec
 
-CAPABILITY = "post1"
-"""The capability that a node announces if it can receive and forward application messages."""
 REPLIES = "_reply/"
 """The topic prefix for replies to queries. A reply is delivered only to the sender of the query."""
 

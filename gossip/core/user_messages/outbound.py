@@ -33,13 +33,7 @@ from gossip.core.members.record import NodeKey, is_signed
 from gossip.core.replica import canonical_json
 from gossip.core.user_messages.deadlines import Deadlines
 from gossip.core.user_messages.inbound import MAX_FRESH_AGE, InboundStreams, is_forged_id
-from gossip.core.user_messages.items import (
-    CAPABILITY,
-    REPLIES,
-    DeliveredMessage,
-    Outgoing,
-    Position,
-)
+from gossip.core.user_messages.items import REPLIES, DeliveredMessage, Outgoing, Position
 from gossip.core.user_messages.router import MessageRouter
 from gossip.core.wire import fields
 from gossip.core.wire.ciphers import TAG_SIZE
@@ -210,7 +204,7 @@ class UserMessages:
             return "unknown"
         if member.status in (Status.INACTIVE, Status.LOST):
             return "gone"
-        return None if CAPABILITY in member.record.capabilities else "unsupported"
+        return None if member.record.native else "unsupported"
 
     @property
     def congested(self) -> bool:
@@ -299,22 +293,21 @@ class UserMessages:
         for to in self._outbound.pop_due():
             if (stream := self._outbound.get(to)) and not self.unreachable(to):
                 self._route(self._post(to, stream))
-        for link in self._context.links.best():
+        for link in self._context.links.native():
             if not link.has_trailer:
                 # Send our sequence numbers on each new link, so that the peer can detect frames
                 # that were lost when its previous link broke.
                 self._send_trailers(link)
 
     def stop(self) -> None:
-        """At shutdown, send our final sequence numbers to connected peers that support messages."""
-        for link in self._context.links.best():
+        """At shutdown, send our final sequence numbers to all non-legacy peers."""
+        for link in self._context.links.native():
             self._send_trailers(link)
 
     def _send_trailers(self, link: Link) -> None:
         link.has_trailer = True
         for to in "", link.peer or "":
-            stream = self._outbound.get(to)
-            if stream is not None and link in self._router.links():
+            if (stream := self._outbound.get(to)) is not None:
                 self._router.send([link], self._post(to, stream))
 
     def closed(self, link: Link, code: int | None) -> None:

@@ -1,6 +1,6 @@
 """Chooses the links for each frame of application messages, and applies backpressure.
 
-A broadcast is sent to every connected peer that supports messages. A random sample of peers
+A broadcast is sent to every peer except for legacy nodes. A random sample of peers
 wouldn't be enough, because there is no anti-entropy to repair missed messages.
 
 A frame for one member is sent on the direct link to that member, if there is one that works.
@@ -35,7 +35,6 @@ from gossip.core.health import Problem
 from gossip.core.links import Link
 from gossip.core.members.member_list import MemberList
 from gossip.core.members.slow_links import send_announced
-from gossip.core.user_messages.items import CAPABILITY
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Post
 
@@ -78,15 +77,6 @@ class MessageRouter:
         self._table = table
         self._reverse_paths = BoundedDict[str, _ReversePath](context.config.limits.members)
 
-    def links(self) -> list[Link]:
-        """Return the links to all peers that support application messages."""
-        return [
-            link
-            for link in self._context.links.native()
-            if (member := self._table.get(link.peer or "")) is not None
-            and CAPABILITY in member.record.capabilities
-        ]
-
     def _works(self, link: Link) -> bool:
         """Whether the link appears to work.
 
@@ -98,13 +88,12 @@ class MessageRouter:
 
     def direct(self, to: str) -> list[Link] | None:
         """Return direct links to all recipients, or None if any recipient has no working link."""
-        links = [link for link in self.links() if to in ("", link.peer)]
+        links = [link for link in self._context.links.native() if to in ("", link.peer)]
         reached = {link.peer for link in links if self._works(link)}
         if to:
             return links if reached else None
-        records = (member.record for member in self._table.native())
-        able = (record.node_id for record in records if CAPABILITY in record.capabilities)
-        return links if reached.issuperset(able) else None
+        members = (member.record.node_id for member in self._table.native())
+        return links if reached.issuperset(members) else None
 
     def learn(self, post: Post, link: Link) -> None:
         """Record this link as the route to the sender, if this is its newest frame so far."""
@@ -127,7 +116,7 @@ class MessageRouter:
 
     def spread(self, post: Post, came_on: Link | None = None, *, eager_only: bool = False) -> int:
         """Send or forward a signed frame, and return the number of links that it was sent on."""
-        links = [link for link in self.links() if link.eager or not eager_only]
+        links = [link for link in self._context.links.native() if link.eager or not eager_only]
         sender = came_on.peer if came_on else None
         chosen = (self.direct(post.to) or []) if post.to else []
         if post.to and not chosen and not post.flood:
@@ -182,7 +171,7 @@ class MessageRouter:
 
     def must_wait(self, to: str) -> bool:
         """Whether a message to this member (or to all, if `to` is empty) should be delayed."""
-        links = self.links()
+        links = self._context.links.native()
         if to:
             links = self.direct(to) or self._reverse_path(to, links) or links
         links = list(filter(self._works, links))

@@ -173,8 +173,8 @@ def node_js_takes(url: str) -> bool:
     """Return True if `new URL()` in Node.js is certain to accept this URL.
 
     A URL that Node.js rejects crashes a legacy node. Call this only with a URL that has passed
-    `gossip_url` or `api_url`. Those functions don't include this check, because a member on an
-    earlier release must be accepted even if Node.js would reject the URL in its signed record.
+    `gossip_url` or `api_url`. Those functions don't include this check, because a native
+    member must be accepted even if Node.js would reject the URL in its signed record.
 
     The check is conservative. It also returns False for a few hosts that Node.js accepts, such as
     hosts that contain `%`, and international names with symbols or recently added letters.

@@ -205,7 +205,8 @@ class Pulled(Exchange, frozen=True, tag="pulled"):
     stored: bool = False
     """Whether the sender confirms that it has saved the leaving node's entries to disk.
 
-    Earlier releases respond before they have saved the entries, and omit this field.
+    Nodes always set it. Keep the default False, because defaults are omitted from frames, and
+    release 0.13.0 treats a missing field as unconfirmed.
     """
 
 
@@ -370,8 +371,8 @@ class PostItem(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     This is Unix time in milliseconds on the sender's clock.
     """
     timeout: Annotated[int, Meta(ge=0, le=MAX_TIMEOUT)] = 0
-    """How many milliseconds after `sent` the sender stops waiting for replies. Earlier releases
-    omit this field."""
+    """How many milliseconds after `sent` the sender stops waiting for replies, or 0 if it
+    expects none."""
 
 
 class Post(Exchange, frozen=True, tag="post"):
@@ -428,9 +429,7 @@ class Challenge(Exchange, frozen=True, tag="challenge", rename="camel"):
     keys: Annotated[tuple[str, ...], Meta(max_length=64)] = ()
     """The names of the cluster keys that the sender accepts."""
     share: Share = b""
-    """The sender's ephemeral public key. By including it, the sender offers to encrypt the
-    connection. Only the first challenge on a connection includes the key.
-    """
+    """The sender's ephemeral public key. Only the first challenge on a connection has one."""
 
 
 class Proof(Exchange, frozen=True, tag="proof"):
@@ -450,6 +449,6 @@ class Proof(Exchange, frozen=True, tag="proof"):
     share: Share = b""
     """The ephemeral public key of the node that opened the connection.
 
-    That node includes the key to accept the encryption that the `Challenge` offered. Each node then
-    encrypts every frame that it sends after its own proof.
+    Only that node's first proof on a connection includes the key. Each node then encrypts every
+    frame that it sends after its own proof.
     """

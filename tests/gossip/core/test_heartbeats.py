@@ -70,10 +70,10 @@ def test_blocked_link_receives_no_heartbeats() -> None:
 
 @pytest.mark.parametrize(
     ("announced", "pings"),
-    [(0, 1), (20_000, 1), (10_000, 0), (5_000, 0)],
-    ids=["earlier release", "longer interval", "same interval", "shorter interval"],
+    [(20_000, 1), (10_000, 0), (5_000, 0)],
+    ids=["longer interval", "same interval", "shorter interval"],
 )
-def test_peer_is_pinged_only_if_its_heartbeat_interval_is_unknown_or_longer_than_ours(
+def test_peer_is_pinged_only_if_its_heartbeat_interval_is_longer_than_ours(
     announced: int, pings: int
 ) -> None:
     subject = Subject(**PATIENT)

@@ -70,14 +70,10 @@ def test_stopping_node_pushes_last_writes_before_announcing_departure() -> None:
     assert closed(effects) == {1: 1000, 2: 1000}
 
 
-def test_stopping_node_announces_departure_in_format_that_each_peer_understands() -> None:
-    subject = Subject()
-    subject.joined(1, "a", heartbeat=10_000)
-    subject.joined(2, "earlier", heartbeat=0)
-    subject.wait(1.0)
-    effects = subject.handle(StopRequested())
-    assert (kinds(effects, 1), kinds(effects, 2)) == (["leave"], ["rows"])
-    assert [sent(effects, 1)[0]["data"]["row"]] == sent(effects, 2)[0]["data"]["entries"]
+def test_node_announces_capabilities_and_heartbeat_that_release_0_13_checks() -> None:
+    own = Subject().own()
+    assert set(own.capabilities) == {"gx2", "post1", "keep1", "eager1", "mesh64"}
+    assert own.heartbeat == 10_000
 
 
 def test_leave_message_from_non_legacy_peer_is_ignored_without_valid_signature() -> None:

@@ -11,8 +11,8 @@ from gossip.core.effects import Deliver, Effect, Notice
 from gossip.core.events import LinkBlocked, LinkId, LinkWritable, SendRequested
 from gossip.core.limits import Limits
 from gossip.core.members.admission_rules import Admission
-from gossip.core.members.record import NATIVE, NodeKey, bound_id
-from gossip.core.user_messages import CAPABILITY, DeliveryGap, Outgoing
+from gossip.core.members.record import NodeKey, bound_id
+from gossip.core.user_messages import DeliveryGap, Outgoing
 from gossip.core.user_messages.inbound import MAX_FRESH_AGE
 from gossip.core.user_messages.outbound import signed_text
 from gossip.core.wire.encoding import framed
@@ -21,16 +21,16 @@ from tests.support.core import core_handshake
 from tests.support.core.core_harness import ME, Subject, closed, notices, pushed, sent
 from tests.support.core.frames import WALL, Frame, key_of, record, row, rows
 
-ABLE: dict[str, Any] = {"capabilities": (NATIVE, CAPABILITY), "started": WALL}
+ABLE: dict[str, Any] = {"started": WALL}
 LONG = b'"%b"' % (b"x" * 100_000)
 
 
 def linked(**changes: Any) -> Subject:
-    """Return a node whose peers `a` and `b` support messages, and whose peer `old` doesn't."""
+    """Return a node with the native peers `a` and `b`, and the legacy peer `legacy`."""
     subject = Subject(suspicion_timeout=1e6, **changes)
     subject.joined(1, "a", **ABLE)
     subject.joined(2, "b", **ABLE)
-    subject.joined(3, "old", capabilities=(NATIVE,))
+    subject.legacy(3, "legacy")
     subject.wait(5)
     return subject
 
@@ -78,16 +78,15 @@ def test_message_does_not_overtake_write_that_rate_limit_has_delayed() -> None:
     assert sent(effects, 1)[-1]["data"] == posts(effects, 1)[0]
 
 
-def test_messages_are_batched_and_sent_only_to_peers_with_message_support() -> None:
+def test_messages_are_batched_and_sent_only_to_native_peers() -> None:
     subject = linked()
-    subject.legacy(4, "legacy")
     effects = send(subject, times=MAX_POST_ITEMS + 1)
     assert [len(each["items"]) for each in posts(effects, 1)] == [MAX_POST_ITEMS, 1]
     assert len(heard(effects)) == MAX_POST_ITEMS + 1
     effects += subject.wait(20)
-    assert posts(effects, 3) == posts(effects, 4) == []
-    reasons = [subject.node.unreachable(to) for to in ("a", ME, "old", "legacy", "nobody")]
-    assert reasons == [None, None, "unsupported", "unsupported", "unknown"]
+    assert posts(effects, 3) == []
+    reasons = [subject.node.unreachable(to) for to in ("a", ME, "legacy", "nobody")]
+    assert reasons == [None, None, "unsupported", "unknown"]
 
 
 def query(n: int, sent_at: int) -> Post:
@@ -141,7 +140,7 @@ def test_forwarded_query_never_expires_early_despite_clock_skew(
     assert time_left(subject, subject.receive(1, frame)) == left
 
 
-def test_query_from_earlier_release_has_no_deadline() -> None:
+def test_query_without_timeout_has_no_deadline() -> None:
     subject = linked()
     old = post(1, items=(Raw(b'{"topic":"t","value":1,"reply":"r"}'),))
     assert time_left(subject, subject.receive(1, framed(old))) is None

@@ -6,18 +6,10 @@ The node that opens the connection is called the dialer, and the other one the a
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-import msgspec
-
 from gossip.core.effects import CloseLink, Effect, Send
-from gossip.core.members import admission_rules
-from gossip.core.members.admission_rules import Admission, ClusterKey, Handshake, Rules
+from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
 from gossip.core.members.record import NodeKey
-from gossip.core.wire.ciphers import KeyPair
-from gossip.core.wire.decoding import decode
-from gossip.core.wire.encoding import framed
-from gossip.core.wire.messages import Challenge, Greeting
-from tests.support.core import frames
-from tests.support.core.core_harness import Subject, strict_json
+from tests.support.core.core_harness import Subject
 
 LINK = 1
 DIALER, ACCEPTOR = "dialer", "acceptor"
@@ -45,42 +37,6 @@ def node(node_id: str, wanted: Rules, seed: int = 0, **changes: Any) -> Subject:
         admission=wanted,
         **changes,
     )
-
-
-class EarlierDialer:
-    """Connects to a node as release 0.3.0 does in `accept` admission mode.
-
-    It sends one complete `join`, and then answers the node's challenge to authenticate.
-    """
-
-    def __init__(
-        self,
-        subject: Subject,
-        link: int,
-        hello: frames.Frame,
-        between: Callable[[bytes], bytes] = lambda frame: frame,
-    ) -> None:
-        """Run the handshake. `between` can alter the encoded `join` before it is delivered."""
-        name, ours = hello["from"], KeyPair(b"e" * 32)
-        key = frames.key_of(name)
-        greeting = Greeting("", key.public, "1" * 64)
-        hello = hello | {"data": hello["data"] | {"nodeKey": key.public, "nonce": greeting.nonce}}
-        subject.accept(link)
-        self.effects = subject.receive(link, between(msgspec.json.encode(hello)))
-        """The effects that the node returned during the handshake."""
-        self.answers: list[frames.Frame] = []
-        """The frames that the node sent encrypted, after decryption."""
-        frame = next((each.frame for each in self.effects if isinstance(each, Send)), None)
-        challenge = frame and decode(frame, subject.config.limits).body
-        if not isinstance(challenge, Challenge):
-            return
-        handshake = Handshake(dialer=name, greeting=greeting, challenge=frame, share=ours.share)
-        _, cipher = handshake.agree(ours, challenge.share, KEY)
-        proof = handshake.prove(admission_rules.DIALER, key, KEY)
-        self.effects += subject.receive(link, framed(proof))
-        for effect in self.effects:
-            if isinstance(effect, Send) and effect.encrypted and link in effect.links:
-                self.answers.append(strict_json(cipher.decrypt(effect.frame)))
 
 
 class Meeting:

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from gossip.core.effects import Effect
-from gossip.core.members.record import MESH, NATIVE, PeerRecord
+from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
 from tests.support.core.core_harness import ME, Subject, sent
@@ -22,7 +22,6 @@ GONE = MINUTE + 3 * DAY
 """How many milliseconds a node keeps the entry of a member that has left."""
 SENDER_LINK = 1
 """The connection on which a fake peer sends entries about other members."""
-CURRENT = {"capabilities": (NATIVE, MESH)}
 
 
 def quiet(**changes: Any) -> Subject:
@@ -96,7 +95,7 @@ def own_row(subject: Subject) -> Frame:
 def linked(count: int, subject: Subject | None = None) -> Subject:
     subject = subject or quiet()
     for link in range(1, count + 1):
-        frame = join(f"n{link}", **CURRENT)
+        frame = join(f"n{link}")
         frame["data"]["root"] = root(0, 0) | {"stage": "searching"}
         subject.accept(link)
         subject.receive(link, frame)

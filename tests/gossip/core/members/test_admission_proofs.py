@@ -18,10 +18,9 @@ from gossip.core.wire.decoding import decode
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.fields import to_json
 from gossip.core.wire.messages import Challenge, Greeting, Proof
-from tests.support.core.core_handshake import KEY, LINK, OTHER_KEY, EarlierDialer, rules
+from tests.support.core.core_handshake import KEY, LINK, OTHER_KEY, rules
 from tests.support.core.core_harness import ME, Subject, closed, kinds, notices, sent
 from tests.support.core.frames import (
-    WALL,
     endpoint,
     entry,
     exchange,
@@ -287,6 +286,14 @@ def test_proof_without_signature_is_refused(direction):
     assert_has_no_access(peer)
 
 
+@pytest.mark.parametrize("mode", ["require", "accept"])
+def test_valid_proof_without_share_is_refused(mode):
+    peer = Peer(node(RULES[mode]), "incoming")
+    peer.handshake.share = b""
+    assert_refused(peer.prove("valid"), rejections.BAD_SHARE)
+    assert_has_no_access(peer)
+
+
 @both_directions
 def test_peer_that_skips_proof_has_no_access(direction):
     assert_has_no_access(Peer(node(rules()), direction))
@@ -320,10 +327,21 @@ def test_repeated_proof_is_ignored(direction):
         (rules(), {"urls": ()}, rejections.NO_PUBLIC_URL),
         (rules(), {"urls": ("not a URL",)}, rejections.NO_PUBLIC_URL),
         (rules(), {"share": bytes(32)}, rejections.BAD_SHARE),
+        (rules(), {"share": b""}, rejections.BAD_SHARE),
         (rules(cluster="a"), {"cluster": "b"}, rejections.other_cluster("b", "a")),
         (rules(cluster="a"), {}, rejections.other_cluster("", "a")),
     ],
-    ids=["no key", "other key", "unlisted", "no URL", "bad URL", "share", "cluster", "no cluster"],
+    ids=[
+        "no key",
+        "other key",
+        "unlisted",
+        "no URL",
+        "bad URL",
+        "bad share",
+        "no share",
+        "cluster",
+        "no cluster",
+    ],
 )
 def test_unacceptable_challenge_is_refused_without_sending_proof(admission, changes, reason):
     peer = Peer(node(admission), "outgoing", **changes)
@@ -428,23 +446,6 @@ def test_join_must_have_node_key_that_authenticated(direction, wrong_row):
     hello["data"]["row"] = wrong_row
     assert_refused(peer.send(hello), rejections.OTHER_IDENTITY)
     assert_has_no_access(peer)
-
-
-@pytest.mark.parametrize(
-    ("wrong_row", "reason"),
-    [
-        (wire(row(PEER, 1, WALL + 60_000)), "BAD_RECORD"),
-        (wire(row(PEER, key=key_of("other"))), "BAD_RECORD"),
-        (wire(row(PEER)) | {"padding": "x" * 20_000}, "BAD_RECORD"),
-        (wire(row("other")), "OTHER_IDENTITY"),
-    ],
-    ids=["expiry", "invalid signature", "oversized", "other node"],
-)
-def test_older_release_is_refused_if_first_join_has_invalid_row(wrong_row, reason):
-    subject, hello = node(RULES["accept"]), join(PEER)
-    hello["data"]["row"] = wrong_row
-    assert_refused(EarlierDialer(subject, LINK, hello).effects, getattr(rejections, reason))
-    assert subject.statuses() == {}
 
 
 # Frames before authentication

@@ -5,7 +5,6 @@ from msgspec.structs import replace
 
 from gossip.core.events import LinkBlocked, LinkId, LinkWritable
 from gossip.core.members.failure_detector import PERIOD_TIMER
-from gossip.core.members.record import EAGER, MESH, NATIVE
 from tests.support.core.core_harness import Subject, kinds, pushed, sent
 from tests.support.core.failure_detection import probing, spoken
 from tests.support.core.frames import endpoint, entry, exchange, record, row, sync
@@ -17,10 +16,10 @@ PEERS = {f"p{link:02}": link for link in range(1, 34)}
 SENDER = "p17"
 
 
-def linked(*, meshed, capabilities=(NATIVE, MESH, EAGER), **changes) -> Subject:
+def linked(*, meshed, **changes) -> Subject:
     subject = probing(**changes)
     for name, link in PEERS.items():
-        subject.joined(link, name, capabilities=capabilities)
+        subject.joined(link, name)
     if not meshed:
         deliver_rows(subject, row("far"))
     spoken(subject, 1.1, **PEERS)
@@ -70,8 +69,6 @@ def ack_after(subject, seconds, peer):
         ({"meshed": True}, 2),
         ({"meshed": False}, 4),
         ({"meshed": False, "max_ttl_is_set": True}, 12),
-        ({"meshed": True, "capabilities": (NATIVE, MESH)}, 6),
-        ({"meshed": False, "capabilities": (NATIVE, MESH)}, 12),
     ],
 )
 def test_number_of_eager_links_depends_on_topology_and_configuration(options, count):
@@ -107,7 +104,7 @@ def test_closing_non_eager_link_does_not_rerank_links(monkeypatch):
 def test_eager_message_for_blocked_link_is_sent_after_link_drains():
     subject = linked(meshed=True)
     subject.handle(LinkBlocked(LinkId(1)))
-    assert choices(subject.joined(40, "p00", capabilities=(NATIVE, MESH, EAGER)), 1) == []
+    assert choices(subject.joined(40, "p00"), 1) == []
     subject.handle(LinkWritable(LinkId(1)))
     assert choices(spoken(subject, 1.1, **PEERS, p00=40), 1) == [False]
 
@@ -159,7 +156,7 @@ def test_publicly_reachable_peer_is_preferred_over_peers_behind_nat(hub):
     subject = probing()
     for name, link in PEERS.items():
         address = {} if link == hub else {"gossip_endpoint": None}
-        subject.joined(link, name, capabilities=(NATIVE, MESH, EAGER), **address)
+        subject.joined(link, name, **address)
     deliver_rows(subject, row("far"))
     spoken(subject, 1.1, **PEERS)
     assert hub in forwarded_on(subject)
@@ -174,12 +171,6 @@ def test_high_latency_is_not_treated_as_packet_loss_once_round_trip_is_known():
     assert len(forwarded_on(subject)) == 4
 
 
-def test_entries_are_forwarded_to_peer_behind_nat_that_runs_older_release():
-    subject = linked(meshed=False)
-    subject.joined(40, "old", capabilities=(NATIVE, MESH), gossip_endpoint=None)
-    assert 40 in forwarded_on(subject)
-
-
 def test_single_unreachable_peer_does_not_add_eager_links():
     subject = linked(meshed=False)
     others = go_silent(subject, "p01")
@@ -187,7 +178,7 @@ def test_single_unreachable_peer_does_not_add_eager_links():
         subject.receive(link, exchange(name, "ack"))
     spoken(subject, 1.1, **others)
     assert subject.statuses()["p01"] == "suspected"
-    renewed = record("p01", incarnation=subject.wall, capabilities=(NATIVE, MESH, EAGER))
+    renewed = record("p01", incarnation=subject.wall)
     deliver_rows(subject, row(renewed), link=17)
     spoken(subject, 1.1, **others)
     assert len(forwarded_on(subject)) == 4
@@ -196,7 +187,7 @@ def test_single_unreachable_peer_does_not_add_eager_links():
 def lacking(count, through=5, **changes):
     """Return a fully connected node that then learned of `count` more members from one peer."""
     subject = linked(meshed=True, **changes)
-    far = (record(f"far{at}", capabilities=(NATIVE, MESH, EAGER)) for at in range(count))
+    far = (record(f"far{at}") for at in range(count))
     deliver_rows(subject, *map(row, far), link=through)
     spoken(subject, 1.1, **PEERS)
     return subject

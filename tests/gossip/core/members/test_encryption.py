@@ -10,14 +10,12 @@ from gossip.core.context import CloseCode
 from gossip.core.effects import Send
 from gossip.core.events import LinkId, LinkOpened, RulesChanged
 from gossip.core.members import rejections
-from gossip.core.members.admission_rules import ACCEPTOR as AS_ACCEPTOR
 from gossip.core.members.admission_rules import DIALER as AS_DIALER
 from gossip.core.members.admission_rules import Admission, Handshake, Rules
 from gossip.core.wire.ciphers import TAG_SIZE, KeyPair
 from gossip.core.wire.decoding import decode
 from gossip.core.wire.encoding import framed
-from gossip.core.wire.messages import Challenge, Greeting
-from tests.support.core import frames
+from gossip.core.wire.messages import Challenge
 from tests.support.core.core_handshake import (
     ACCEPTOR,
     DIALER,
@@ -218,42 +216,15 @@ def test_connection_stays_encrypted_during_cluster_key_rotation() -> None:
     assert not any(b'"type"' in frame for _, frame in meeting.frames[FIRST_ENCRYPTED:])
 
 
-# Older releases, and health
-
-
-def old_dialer(subject: Subject, link: int, name: str) -> None:
-    """Join as a node of an older release, which authenticates but doesn't support encryption."""
-    key = frames.key_of(name)
-    greeting, hello = Greeting("", key.public, "1" * 64), join(name)
-    hello["data"] |= {"nodeKey": greeting.node_key, "nonce": greeting.nonce}
-    subject.accept(link)
-    [challenge] = frames_of(subject.receive(link, hello))
-    handshake = Handshake(dialer=name, greeting=greeting, challenge=challenge)
-    subject.receive(link, framed(handshake.prove(AS_DIALER, key, KEY)))
-
-
-def test_outgoing_connection_to_older_release_is_authenticated_but_unencrypted() -> None:
-    subject, key = node(DIALER, rules()), frames.key_of("old")
-    [hello] = frames_of(subject.reach(LINK, URL))
-    challenge = framed(Challenge("old", key.public, b"n", "", (URL,), (KEY.name,)))
-    greeting = decode(hello, subject.config.limits).body.greeting
-    handshake = Handshake(dialer=DIALER, greeting=greeting, challenge=challenge)
-    for frame in challenge, framed(handshake.prove(AS_ACCEPTOR, key, KEY)):
-        assert sent(subject.receive(LINK, frame))
-    subject.receive(LINK, join("old"))
-    assert [(view.proof, view.encryption) for view in subject.node.members()] == [
-        (KEY.name, "none")
-    ]
-    assert subject.reasons() == ()
+# Health
 
 
 def test_health_reports_unencrypted_connection_if_others_are_encrypted() -> None:
-    subject = Meeting(rules(), rules()).acceptor
-    old_dialer(subject, 2, "old")
+    subject = Meeting(rules(), rules(ACCEPT)).acceptor
+    subject.joined(2, "keyless")
     assert [view.encryption for view in subject.node.members()] == ["keys", "none"]
-    [reason] = subject.reasons()
-    assert reason.startswith("unencrypted: Traffic to and from old.example:3001 isn't encrypted.")
-    assert "old.example:3001 isn't encrypted" in subject.reasons()[0]
+    _admission, reason = subject.reasons()
+    assert reason.startswith("unencrypted: Traffic to and from keyless.example:3001 isn't")
     subject.lose(2)
     assert [view.encryption for view in subject.node.members()] == ["keys", None]
     assert subject.reasons() == ()

@@ -6,7 +6,6 @@ from gossip.core.context import CloseCode
 from gossip.core.effects import NoticeKind
 from gossip.core.events import LinkBlocked, LinkId, LinksWanted
 from gossip.core.members.failure_detector import PERIOD_TIMER
-from gossip.core.members.record import MESH, NATIVE
 from tests.support.core.core_harness import Subject, dials, kinds, notices, sent
 from tests.support.core.failure_detection import (
     OTHERS,
@@ -333,7 +332,7 @@ def test_peer_that_misses_keep_alive_ping_is_probed_first(victim):
     names = {link: f"p{link:02}" for link in range(1, 61)}
     subject = probing(suspicion_timeout=30.0)
     for link, name in names.items():
-        subject.joined(link, name, capabilities=(NATIVE, MESH))
+        subject.joined(link, name)
     for _ in range(200):
         effects = subject.wait(0.1)
         for link in names.keys() - {victim}:

@@ -11,14 +11,12 @@ from gossip.core.context import CloseCode
 from gossip.core.events import DialFailed, Started, TimerFired
 from gossip.core.limits import Limits
 from gossip.core.members.failure_detector import MAX_HELPERS
-from gossip.core.members.member_list import OLDER_MESH_DEGREE
 from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
 from gossip.core.members.sizes import CROWDED_DEGREE
 from gossip.core.replica.sync_status import NEW
 from tests.support.core.core_harness import BOOTSTRAP, Subject, closed, dials, pushed, pushes, sent
 from tests.support.core.frames import WALL, endpoint, join, record, row
 from tests.support.core.member_table import (
-    CURRENT,
     GONE,
     death,
     deliver_rows,
@@ -33,40 +31,33 @@ pytestmark = pytest.mark.slow
 
 FULL_MESH_DEGREE = Limits().full_mesh
 HOUR = 3_600_000
-OLDER = {"capabilities": ("gx2",)}
 
 
-def among(count: int, *, older: int = 0) -> Subject:
+def among(count: int) -> Subject:
     """Return a node with one peer, from which it has learned of `count` other members."""
     subject = quiet()
-    subject.joined(1, "teller", **CURRENT)
-    members = [record(f"n{number}", **CURRENT) for number in range(count - older)]
-    members += [record(f"old{number}", **OLDER) for number in range(older)]
+    subject.joined(1, "teller")
+    members = [record(f"n{number}") for number in range(count)]
     for first in range(0, count, 100):
         deliver_rows(subject, *map(row, members[first : first + 100]))
     return subject
 
 
 @pytest.mark.parametrize(
-    ("others", "older", "links"),
-    [
-        (FULL_MESH_DEGREE, 0, FULL_MESH_DEGREE),
-        (FULL_MESH_DEGREE + 1, 0, SPARSE_DEGREE),
-        (OLDER_MESH_DEGREE, 1, OLDER_MESH_DEGREE),
-        (OLDER_MESH_DEGREE + 1, 1, SPARSE_DEGREE),
-    ],
+    ("others", "links"),
+    [(FULL_MESH_DEGREE, FULL_MESH_DEGREE), (FULL_MESH_DEGREE + 1, SPARSE_DEGREE)],
 )
-def test_full_mesh_size_limit_is_lower_if_older_release_is_present(others, older, links) -> None:
-    subject, most_at_once = among(others - 1, older=older), 0
+def test_node_connects_to_all_members_only_up_to_full_mesh_size_limit(others, links) -> None:
+    subject, most_at_once = among(others - 1), 0
     for _ in range(30):
         urls = dials(subject.wait(1.0))
         most_at_once = max(most_at_once, len(urls))
         for url in urls:
             node_id, link = url.removeprefix("ws://").partition(".")[0], max(subject.open) + 1
             subject.reach(link, url)
-            subject.receive(link, join(node_id, **(OLDER if "old" in node_id else CURRENT)))
+            subject.receive(link, join(node_id))
     assert links <= len(subject.open) <= links + 3
-    assert most_at_once <= (OLDER_MESH_DEGREE if older else SPARSE_DEGREE + 1)
+    assert most_at_once <= SPARSE_DEGREE + 1
 
 
 @pytest.mark.parametrize("others", [3, 50, 500])
@@ -110,7 +101,7 @@ def test_node_searching_for_cluster_keeps_all_connections_and_retries_bootstrap_
 def test_large_cluster_bootstraps_without_connection_to_every_member() -> None:
     subject = Subject(started=False, bootstrap=(endpoint("n1"),), found_after=inf)
     subject.handle(Started(WALL, sync_status=NEW))
-    deliver_rows(linked(1, subject), *(row(record(f"far{n}", **CURRENT)) for n in range(80)))
+    deliver_rows(linked(1, subject), *(row(record(f"far{n}")) for n in range(80)))
     subject.wait(0.5)
     assert subject.node.caught_up
 
@@ -123,16 +114,16 @@ def test_new_member_is_pushed_to_all_peers_unless_node_has_too_many_connections(
     for link in range(1, links + 1):
         # Use peers without an address. Otherwise, the bootstrap peer would refer them to each other
         # and disconnect them.
-        subject.joined(link, f"p{link}", gossip_endpoint=None, **CURRENT)
+        subject.joined(link, f"p{link}", gossip_endpoint=None)
     subject.wait(0.5)
-    effects = subject.joined(999, "new", **CURRENT) + subject.wait(0.2)
+    effects = subject.joined(999, "new") + subject.wait(0.2)
     assert sum("new" in pushed_rows(effects, link) for link in range(1, links + 1)) == recipients
 
 
 @pytest.mark.parametrize("others", [49, 99])
 def test_slow_stream_of_writes_is_batched_into_fewer_frames(others: int) -> None:
     subject = linked(min(others, 49))
-    deliver_rows(subject, *(row(record(f"far{n}", **CURRENT)) for n in range(others - 49)))
+    deliver_rows(subject, *(row(record(f"far{n}")) for n in range(others - 49)))
     subject.wait(2.0)
     for link in list(subject.open)[12:] if others > 49 else ():
         subject.lose(link, CloseCode.ENOUGH)
@@ -172,7 +163,7 @@ def test_cpu_cost_of_routine_membership_work_is_independent_of_cluster_size() ->
         subject.reasons()
 
         def live(number: int) -> None:
-            deliver_rows(subject, suspicion(record(f"n{number}", **CURRENT)))
+            deliver_rows(subject, suspicion(record(f"n{number}")))
             subject.handle(DialFailed(endpoint(f"lost{number}"), refused=True))
             subject.wait(1.0)
             subject.reasons()
@@ -271,14 +262,14 @@ def test_cpu_cost_does_not_grow_with_number_of_lost_departed_or_nat_members(memb
 
 def test_silent_peers_do_not_increase_dial_rate_in_full_mesh() -> None:
     subject = linked(1, quiet(probe_interval=1.0))
-    deliver_rows(subject, *(row(record(f"far{n}", **CURRENT)) for n in range(50)))
+    deliver_rows(subject, *(row(record(f"far{n}")) for n in range(50)))
     assert sum("far" in url for url in dials(subject.wait(2.9))) <= SPARSE_DEGREE + 2
 
 
 def test_node_with_too_many_connections_pushes_new_member_to_only_twelve_peers() -> None:
     subject = linked(CROWDED_DEGREE)
     subject.accept(100)
-    effects = subject.receive(100, join("new", **CURRENT)) + subject.wait(0.01)
+    effects = subject.receive(100, join("new")) + subject.wait(0.01)
     told = [link for link in range(1, 100) if "new" in pushed_rows(effects, link)]
     assert len(told) == SPARSE_DEGREE
 

@@ -11,7 +11,7 @@ from gossip.core.members.member import read_row, record_of
 from gossip.core.members.record import SIGNATURE_LENGTH, unseal
 from gossip.core.replica.entries import Entry
 from tests.support.core.core_harness import Subject, dials, forgotten, notices
-from tests.support.core.frames import WALL, endpoint, exchange, heartbeat, record, row, wire
+from tests.support.core.frames import WALL, endpoint, exchange, heartbeat, record, row
 from tests.support.core.member_table import (
     DAY,
     DEAD,
@@ -117,14 +117,6 @@ def test_suspicion_is_forwarded_in_short_form_without_member_details(known) -> N
     deliver_rows(other, known)
     other.receive(SENDER_LINK, exchange("", "rows", entries=[short]))
     assert other.statuses()["x"] == "suspected"
-
-
-def test_suspicion_with_empty_value_from_older_release_is_accepted() -> None:
-    subject = listening()
-    deliver_rows(subject, row("x"))
-    short = wire(suspicion("x")) | {"value": ""}
-    subject.receive(SENDER_LINK, exchange("", "rows", entries=[short]))
-    assert subject.statuses()["x"] == "suspected"
 
 
 def test_refutation_makes_suspected_member_active() -> None:

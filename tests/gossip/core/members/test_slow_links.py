@@ -5,7 +5,6 @@ import pytest
 from gossip.core.context import CloseCode
 from gossip.core.effects import Effect
 from gossip.core.events import LinkBlocked, LinkId
-from gossip.core.members.record import MESH, NATIVE
 from gossip.core.wire.fields import to_json
 from tests.support.core.core_harness import Subject, closed, dials, kinds, sent
 from tests.support.core.failure_detection import spoken
@@ -137,14 +136,10 @@ def test_blocked_connection_stays_open_while_peer_sends_acks(kind: str, slow: bo
     assert closed(effects) == ({1: CloseCode.SLOW_READER} if slow else {})
 
 
-@pytest.mark.parametrize(("capabilities", "waits"), [((NATIVE,), True), ((NATIVE, MESH), False)])
-def test_node_reports_waiting_for_sync_response_only_if_peer_runs_older_release(
-    capabilities, waits
-) -> None:
+def test_node_does_not_report_waiting_for_sync_response_that_was_not_announced() -> None:
     subject = linked()
-    subject.joined(1, "a", capabilities=capabilities)
     subject.receive(1, exchange("a", "round", root=root(1_000)))
-    assert any(each["data"].get("waiting") for each in sent(subject.wait(2))) == waits
+    assert not any(each["data"].get("waiting") for each in sent(subject.wait(2)))
 
 
 def test_ack_delayed_by_large_frame_is_not_treated_as_packet_loss() -> None:

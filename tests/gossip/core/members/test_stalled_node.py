@@ -6,7 +6,6 @@ from msgspec.structs import replace
 from gossip.core.context import LATE_FOR, MAX_TIMEOUT_FACTOR, CloseCode
 from gossip.core.effects import Effect
 from gossip.core.events import DialFailed, LinkBlocked, LinkId
-from gossip.core.members.record import MESH, NATIVE
 from tests.support.core.core_harness import Subject, closed, dials, hops, sent
 from tests.support.core.failure_detection import OTHERS, helped, probing, spoken
 from tests.support.core.frames import endpoint, exchange, row
@@ -68,19 +67,6 @@ def test_recently_stalled_node_does_not_dial_new_members_when_peers_go_silent() 
 
     assert dialed_in_silence(0) >= 12
     assert dialed_in_silence(LATE_FOR / 2) <= 1
-
-
-@pytest.mark.parametrize(("capabilities", "busy"), [((NATIVE,), True), ((NATIVE, MESH), False)])
-def test_waiting_for_large_reply_counts_as_congestion_only_if_peer_runs_older_release(
-    capabilities: tuple[str, ...], busy: bool
-) -> None:
-    subject = probing()
-    subject.joined(1, "a", capabilities=capabilities)
-    subject.joined(2, "b")
-    link = subject.node._context.links.get(1)
-    subject.node._slow_links.expect(link, "data", 100_000)
-    to_b = sent(spoken(subject, 2, b=2), 2)
-    assert any(frame["data"].get("busy") for frame in to_b if "x" in frame["data"]) == busy
 
 
 def test_silent_peer_is_pinged_only_twice_before_connection_closes() -> None:

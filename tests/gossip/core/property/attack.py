@@ -22,7 +22,6 @@ from gossip.core.events import (
 )
 from gossip.core.legacy.state_sync import OWN_RECORD
 from gossip.core.limits import Limits
-from gossip.core.members.record import CONFIRMS, NATIVE
 from gossip.core.node import Node
 from gossip.core.replica.anti_entropy import _Pull
 from gossip.core.replica.digests import CELLS, PARTS
@@ -126,8 +125,6 @@ class Attack:
                 return
             case 1 | 2:
                 introduction = legacy_join(peer)
-            case 3:
-                introduction = join(peer, capabilities=(NATIVE, CONFIRMS))
             case _:
                 introduction = join(peer)
         self._done(self._subject.receive(link, introduction))

@@ -13,15 +13,12 @@ from tests.gossip.core.property.mutating import Mutator
 from tests.support.core.core_handshake import (
     ACCEPTOR,
     DIALER,
-    LINK,
-    EarlierDialer,
     Meeting,
     key_of,
-    node,
     rules,
 )
 from tests.support.core.core_harness import Subject, strict_json
-from tests.support.core.frames import MOVED, WALL, Frame, join, record, root, row, wire
+from tests.support.core.frames import MOVED, WALL, Frame, record, root, row, wire
 
 FRAMES = 7
 """The number of frames that may be tampered with: four for authentication, and the first three
@@ -98,14 +95,11 @@ def attack_first_joins(seed: int, count: int) -> Counter[str]:
     outcomes = Counter[str]()
     for number in range(count):
         accepting = rng.choice(_MODES)
-        if rng.random() < 0.5:
-            meet = partial(_meet, rng.choice(_MODES), accepting, number)
-            # Even with `require`, an attacker may have recorded a signed membership entry before
-            # that mode was turned on.
-            signed = record(DIALER, node_key=key_of(DIALER).public, incarnation=WALL - _DAY)
-            true_row = wire(row(signed, key=key_of(DIALER)))
-        else:
-            meet, true_row = partial(_meet_earlier, accepting, number), wire(row(DIALER))
+        meet = partial(_meet, rng.choice(_MODES), accepting, number)
+        # Even with `require`, an attacker may have recorded a signed membership entry before that
+        # mode was turned on.
+        signed = record(DIALER, node_key=key_of(DIALER).public, incarnation=WALL - _DAY)
+        true_row = wire(row(signed, key=key_of(DIALER)))
         subject, effects = meet(partial(_forged, rng, mutator, true_row))
         proven = any(view.proof for view in subject.node.members())
         if proven:
@@ -128,13 +122,6 @@ def _meet(
         seed=seed,
     )
     return meeting.acceptor, meeting.effects[ACCEPTOR]
-
-
-def _meet_earlier(
-    accepting: Admission, seed: int, change: Callable[[bytes], bytes]
-) -> tuple[Subject, list[Effect]]:
-    subject = node(ACCEPTOR, rules(accepting), seed)
-    return subject, EarlierDialer(subject, LINK, join(DIALER), change).effects
 
 
 def _conduct(subject: Subject, effects: list[Effect]) -> tuple[object, ...]:

@@ -5,20 +5,18 @@ from typing import Any
 
 from gossip.core.effects import Commit, Effect, Reply
 from gossip.core.events import Copies, KeyWrite, RequestId
-from gossip.core.members.record import CONFIRMS, NATIVE
 from gossip.core.replica.entries import Entry
 from tests.support.core.core_harness import Subject, replies, sent
 from tests.support.core.frames import Frame, exchange
 
-CURRENT = (NATIVE, CONFIRMS)
 ONE = KeyWrite("k", b"1")
 
 
 def cluster(size: int = 2, **changes: Any) -> Subject:
-    """Return a node with peers a, b, … on connections 1, 2, …, which support write confirmation."""
+    """Return a node with peers a, b, … on connections 1, 2, …."""
     subject = Subject(**changes)
     for link, peer in enumerate("abcdef"[:size], 1):
-        subject.joined(link, peer, capabilities=CURRENT)
+        subject.joined(link, peer)
     subject.wait(0.1)
     return subject
 

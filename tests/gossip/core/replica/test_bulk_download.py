@@ -74,7 +74,7 @@ def test_bulk_copy_resumes_after_last_received_key_following_timeout() -> None:
     assert keys_travelled(pair) == KEYS[30:]
 
 
-def test_older_peer_without_key_order_support_sends_each_entry_once() -> None:
+def test_empty_page_ends_download_in_key_order_and_pull_sends_each_entry_once() -> None:
     pair = far_behind()
     request = begin(pair)
     del request["data"]["after"]

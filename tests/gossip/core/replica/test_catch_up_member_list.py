@@ -13,14 +13,13 @@ from tests.support.core.member_table import deliver_rows
 def test_write_to_all_members_after_member_list_reset_waits_for_every_connection(all_connected):
     subject = Subject(started=False)
     subject.handle(Started(WALL, sync_status=SyncStatus(forgot_members=True)))
-    capabilities = subject.own().capabilities
     subject.accept(1)
-    frame = join("a", capabilities=capabilities)
+    frame = join("a")
     frame["data"]["root"] = root(0, 0)
     subject.receive(1, frame)
-    deliver_rows(subject, row(record("b", capabilities=capabilities)))
+    deliver_rows(subject, row(record("b")))
     if all_connected:
-        subject.joined(2, "b", capabilities=capabilities)
+        subject.joined(2, "b")
     subject.wait(2.0)
     _, effects = subject.begin_batch(KeyWrite("k", b"1"), copies="all")
     assert bool(commits(effects)) == all_connected

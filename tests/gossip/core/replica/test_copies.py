@@ -20,7 +20,6 @@ from gossip.core.members.member import Verdict
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW
 from tests.gossip.core.replica.confirmed_writes import (
-    CURRENT,
     answer,
     ask,
     cluster,
@@ -64,11 +63,10 @@ def test_write_gets_exactly_one_reply_when_enough_peers_have_confirmed() -> None
 
 def test_write_requiring_copies_is_sent_to_each_peer_only_once() -> None:
     subject = cluster(1)
-    subject.joined(2, "older", capabilities=("gx2",))
-    subject.legacy(3, "legacy")
+    subject.legacy(2, "legacy")
     effects = write(subject, 2) + subject.wait(0.5)
-    got = [(kept_keys(effects, link), pushed(effects, link)) for link in (1, 2, 3)]
-    assert got == [(["k"], []), ([], ["k"]), ([], ["k"])]
+    got = [(kept_keys(effects, link), pushed(effects, link)) for link in (1, 2)]
+    assert got == [(["k"], []), ([], ["k"])]
 
 
 def test_write_with_one_copy_requests_no_confirmation() -> None:
@@ -77,9 +75,8 @@ def test_write_with_one_copy_requests_no_confirmation() -> None:
     assert (kept_keys(effects, 1), pushed(effects, 1)) == ([], ["k"])
 
 
-def test_older_and_legacy_peers_do_not_count_towards_copies() -> None:
+def test_legacy_peers_do_not_count_towards_copies() -> None:
     subject = cluster(1)
-    subject.joined(3, "older", capabilities=("gx2",))
     subject.legacy(4, "legacy")
     reason, detail = refusal(subject, 3)
     assert reason == "copies"
@@ -103,7 +100,7 @@ def test_each_write_has_separate_five_second_timeout() -> None:
     assert not replies(subject.wait(2.9))
     [first] = replies(subject.wait(0.2))
     assert (len(first.entries), first.copies, first.confirmed) == (1, 2, False)
-    assert "is made and spreads, but has only 2 of 3 copies" in first.detail
+    assert "was saved and will replicate, but has only 2 of 3 copies" in first.detail
     assert not replies(subject.wait(1.8))
     assert outcome(replies(subject.wait(0.2))) == (1, False)
 
@@ -159,14 +156,14 @@ def test_peer_with_blocked_connection_later_receives_write_that_other_peer_confi
 def test_copy_request_is_resent_on_replacement_connection() -> None:
     subject = cluster(1)
     write(subject, 2)
-    subject.joined(2, "a", anew=True, capabilities=CURRENT)
+    subject.joined(2, "a", anew=True)
     assert outcome(answer(subject, 2, subject.lose(1))) == (2, True)
 
 
 def test_confirmation_from_peer_that_was_not_asked_is_ignored() -> None:
     subject = cluster(1)
-    subject.joined(2, "older", capabilities=("gx2",))
     [keep] = said(write(subject, 2), 1, "keep")
+    subject.joined(2, "newcomer")
     assert not replies(subject.receive(2, exchange("", "kept", n=keep["n"], stored=True)))
 
 
@@ -222,7 +219,7 @@ def test_copies_all_waits_for_every_non_legacy_member() -> None:
 def cluster_with_member_down(verdict: Verdict) -> Subject:
     """Return a node that is connected to `a`, and lists the member `down` with this verdict."""
     subject = cluster(1)
-    down = record("down", capabilities=CURRENT)
+    down = record("down")
     subject.receive(1, rows(row(down, verdict, WALL + 60_000)))
     return subject
 
@@ -248,16 +245,14 @@ def test_copies_all_on_single_node_succeeds_with_one_copy() -> None:
     assert outcome(replies(write(Subject(), "all"))) == (1, True)
 
 
-def test_copies_all_is_rejected_if_node_is_stale_or_member_cannot_confirm() -> None:
+def test_copies_all_is_rejected_if_node_is_stale_or_member_is_not_connected() -> None:
     doubtful = bootstrapped(started=False)
     doubtful.handle(Started(WALL, sync_status=NEW))
-    mixed, sparse = cluster(1), cluster(1)
-    mixed.joined(2, "older", capabilities=("gx2",))
-    sparse.receive(1, rows(row(record("far", capabilities=CURRENT))))
+    sparse = cluster(1)
+    sparse.receive(1, rows(row(record("far"))))
     assert doubtful.node.stale
-    assert [refusal(subject, "all") for subject in (doubtful, mixed, sparse)] == [
+    assert [refusal(subject, "all") for subject in (doubtful, sparse)] == [
         ("copies", f"this node may not know all members: {doubtful.node.stale}"),
-        ("copies", "older members cannot confirm a copy: older.example:3001"),
         ("copies", "this node is not connected to all members: far.example:3001"),
     ]
 
@@ -269,7 +264,7 @@ def test_write_to_all_members_is_confirmed_if_member_leaves_but_not_if_connectio
     subject = cluster(2)
     answer(subject, 1, write(subject, "all"))
     if in_order:
-        left = record("b", capabilities=CURRENT, incarnation=WALL + 1, left=WALL + 60_000)
+        left = record("b", incarnation=WALL + 1, left=WALL + 60_000)
         subject.receive(2, rows(row(left)))
     assert outcome(replies(subject.lose(2))) == (2, in_order)
 

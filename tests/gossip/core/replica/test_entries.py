@@ -92,16 +92,7 @@ def test_modified_copy_of_already_hashed_entry_has_correct_hash() -> None:
     assert replace(first, key="other", version=6).hash == Entry("other", 6, b"1").hash
 
 
-def test_entry_pickled_by_release_0_2_can_be_loaded() -> None:
-    class Released:
-        def __reduce__(self) -> tuple[object, ...]:
-            return Entry, ("k", 5, b"1", None, 7, "me", None, entry().value_hash, entry().hash)
-
-    loaded = pickle.loads(pickle.dumps(Released()))
-    assert (loaded, loaded.origin, loaded.hashes()) == (entry(), "me", entry().hashes())
-
-
-def test_a_pickle_has_only_the_fields_that_release_0_2_knows() -> None:
+def test_pickled_entry_omits_cached_hashes() -> None:
     hashed = entry(expires_at=9, timestamp=7, origin="me", signature="s")
     assert hashed.hash
     assert hashed.__reduce__() == (Entry, ("k", 5, b"1", 9, 7, "me", "s"))

@@ -7,7 +7,6 @@ import pytest
 
 from gossip.core.effects import Effect, HandedOver, NoticeKind, StoreSyncStatus
 from gossip.core.events import HandOverRequested, Started, SyncStatusStored
-from gossip.core.members.record import CONFIRMS, NATIVE
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.handover import HANDOVER_TIMEOUT
 from gossip.core.replica.sync_status import NEW
@@ -15,20 +14,19 @@ from tests.support.core.core_harness import BOOTSTRAP, Subject, kinds, notices, 
 from tests.support.core.core_pair import LINK, Pair
 from tests.support.core.frames import WALL, Frame, entry, exchange, record, root, row, rows, sync
 
-CURRENT, OLDER = (NATIVE, CONFIRMS), (NATIVE,)
 SAME = root(1, entry().hash)
 STORED, RECEIVED = exchange("", "pulled", stored=True), exchange("", "pulled")
 LEAVING = exchange("", "root", root=SAME, answer=True, leaving=True)
-WARNING, UNCONFIRMED = NoticeKind.NOT_HANDED_OVER, NoticeKind.HANDED_OVER_UNCONFIRMED
+WARNING = NoticeKind.NOT_HANDED_OVER
 
 
-def node(*peers: tuple[str, ...], peer_root: Frame = SAME) -> Subject:
-    """Return a node with one entry, and peers p1, p2, … with these capabilities and root hash."""
+def node(peers: int) -> Subject:
+    """Return a node with one entry, and peers p1, p2, … that have the same entry."""
     subject = Subject()
     subject.hold(entry())
-    for link, capabilities in enumerate(peers, 1):
-        subject.joined(link, f"p{link}", capabilities=capabilities)
-        subject.receive(link, exchange("", "root", root=peer_root))
+    for link in range(1, peers + 1):
+        subject.joined(link, f"p{link}")
+        subject.receive(link, exchange("", "root", root=SAME))
     return subject
 
 
@@ -39,7 +37,7 @@ def asked(effects: list[Effect]) -> list[int]:
 
 def end(effects: list[Effect]) -> list[NoticeKind] | None:
     """Return the notices logged when the handover ended, or None if it hasn't ended."""
-    reported = [kind for kind, _ in notices(effects) if kind in (WARNING, UNCONFIRMED)]
+    reported = [kind for kind, _ in notices(effects) if kind is WARNING]
     return reported if reported or HandedOver() in effects else None
 
 
@@ -47,42 +45,28 @@ def end(effects: list[Effect]) -> list[NoticeKind] | None:
 
 
 def test_stopping_node_waits_for_peer_to_confirm_its_data_even_if_root_hashes_are_equal() -> None:
-    subject = node(CURRENT)
+    subject = node(1)
     begun = subject.handle(HandOverRequested())
     assert (asked(begun), end(begun)) == ([1], None)
     assert end(subject.wait(HANDOVER_TIMEOUT)) == [WARNING]
 
 
 def test_shutdown_handover_ends_as_soon_as_one_peer_confirms_it_stored_the_data() -> None:
-    subject = node(CURRENT, CURRENT)
+    subject = node(2)
     subject.handle(HandOverRequested())
     assert end(subject.receive(2, STORED)) == []
     assert end(subject.receive(1, STORED) + subject.wait(HANDOVER_TIMEOUT)) is None
 
 
-def test_shutdown_handover_does_not_wait_for_older_release_peer_that_has_same_data() -> None:
-    assert end(node(OLDER).handle(HandOverRequested())) == [UNCONFIRMED]
-
-
-def test_reply_from_older_release_ends_shutdown_handover_without_confirming_storage() -> None:
-    subject = node(OLDER, OLDER, peer_root=root(0, 0))
+def test_reply_without_stored_does_not_confirm_shutdown_handover() -> None:
+    subject = node(1)
     subject.handle(HandOverRequested())
-    assert end(subject.receive(1, RECEIVED)) == [UNCONFIRMED]
-
-
-@pytest.mark.parametrize("confirms", [True, False])
-def test_shutdown_handover_waits_for_peer_that_supports_storage_confirmations(
-    confirms: bool,
-) -> None:
-    subject = node(OLDER, OLDER, OLDER, CURRENT, peer_root=root(0, 0))
-    assert asked(subject.handle(HandOverRequested())) == [1, 2, 4]
     assert end(subject.receive(1, RECEIVED)) is None
-    effects = subject.receive(4, STORED) if confirms else subject.wait(HANDOVER_TIMEOUT)
-    assert end(effects) == ([] if confirms else [UNCONFIRMED])
+    assert end(subject.wait(HANDOVER_TIMEOUT)) == [WARNING]
 
 
 def test_handover_asks_another_peer_when_one_leaves_or_disconnects() -> None:
-    subject = node(*[CURRENT] * 5)
+    subject = node(5)
     assert asked(subject.handle(HandOverRequested())) == [1, 2, 3]
     assert asked(subject.receive(1, LEAVING)) == [4]
     assert asked(subject.lose(2)) == [5]
@@ -93,10 +77,10 @@ def test_handover_asks_another_peer_when_one_leaves_or_disconnects() -> None:
 def test_cluster_wide_shutdown_warns_only_if_peer_disconnects_without_announcing_leave(
     in_order: bool,
 ) -> None:
-    subject = node(CURRENT, CURRENT)
+    subject = node(2)
     subject.handle(HandOverRequested())
     if in_order:
-        left = record("p1", capabilities=CURRENT, incarnation=WALL + 1, left=WALL + 60_000)
+        left = record("p1", incarnation=WALL + 1, left=WALL + 60_000)
         subject.receive(1, rows(row(left)))
     subject.lose(1)
     assert end(subject.receive(2, LEAVING)) == ([] if in_order else [WARNING])
@@ -107,7 +91,7 @@ def downloading(*restored: Entry) -> Subject:
     subject = Subject(started=False, bootstrap=(BOOTSTRAP,))
     subject.hold(*restored)
     subject.handle(Started(WALL, sync_status=NEW))
-    subject.joined(1, "p1", capabilities=CURRENT)
+    subject.joined(1, "p1")
     subject.receive(1, exchange("", "root", root=root(100)))
     subject.receive(1, sync("p1", entry()))
     assert (subject.node.catching_up, subject.value(entry().key)) == (True, entry().raw)
@@ -135,7 +119,7 @@ def test_node_with_entries_from_before_restart_warns_if_stopped_during_first_dow
 
 def test_node_that_stored_leaving_peer_entries_warns_if_stopped_during_first_download() -> None:
     subject = downloading()
-    subject.joined(2, "p2", capabilities=CURRENT)
+    subject.joined(2, "p2")
     assert flushes(subject.receive(2, LEAVING))
     assert stop(subject) == [WARNING]
 
@@ -148,7 +132,7 @@ def test_node_that_lost_its_source_warns_if_stopped_during_first_download() -> N
 
 def test_node_that_lost_one_of_two_sources_warns_if_stopped_during_first_download() -> None:
     subject = downloading()
-    subject.joined(2, "p2", capabilities=CURRENT)
+    subject.joined(2, "p2")
     subject.receive(2, sync("p2", entry("only-on-p2")))
     subject.lose(2)
     assert stop(subject) == [WARNING]
@@ -167,7 +151,7 @@ def confirmations(effects: list[Effect], link: int = 1) -> list[Frame]:
 
 
 def test_peer_with_equal_data_confirms_only_after_database_flush() -> None:
-    subject = node(CURRENT)
+    subject = node(1)
     effects = subject.receive(1, LEAVING)
     assert kinds(effects) == []
     [flushed] = flushes(effects)
@@ -175,7 +159,7 @@ def test_peer_with_equal_data_confirms_only_after_database_flush() -> None:
 
 
 def test_handover_is_not_confirmed_by_database_flush_that_began_before_handover_request() -> None:
-    subject = node(CURRENT, CURRENT)
+    subject = node(2)
     [earlier], [later] = (flushes(subject.receive(link, LEAVING)) for link in (1, 2))
     assert earlier == later
     assert not confirmations(subject.handle(earlier), 2)
@@ -184,7 +168,7 @@ def test_handover_is_not_confirmed_by_database_flush_that_began_before_handover_
 
 
 def test_peer_that_is_shutting_down_does_not_confirm_handover() -> None:
-    subject = node(CURRENT)
+    subject = node(1)
     [flushed] = flushes(subject.receive(1, LEAVING))
     subject.handle(HandOverRequested())
     assert not confirmations(subject.handle(flushed))

@@ -411,13 +411,13 @@ def test_restarted_node_stops_catch_up_timers_once_ready() -> None:
 
 
 @pytest.mark.parametrize("status", [YOUNG, NEW])
-def test_shutdown_saves_time_of_last_cluster_contact_unless_node_never_found_cluster(
+def test_shutdown_does_not_change_whether_node_has_found_cluster(
     status: SyncStatus,
 ) -> None:
     subject = started(status)
     effects = subject.wait(5.0) + subject.handle(StopRequested())
     *_, last = [status, *(it.sync_status for it in effects if isinstance(it, StoreSyncStatus))]
-    assert last.contact == (subject.wall if status.contact else None)
+    assert last.contact == status.contact
 
 
 def test_new_node_stays_unready_until_it_has_downloaded_data_of_its_legacy_peer() -> None:

@@ -84,7 +84,7 @@ def test_health_warns_at_80_percent_of_quota(
     context: Context, values: int, tombstones: int
 ) -> None:
     assert not list(filled(context, values - 1, tombstones).reasons())
-    assert "80%" in next(filled(context, values, tombstones).reasons()).reason
+    assert "80%" in next(filled(context, values, tombstones).reasons())
 
 
 def test_missing_entries_flag_from_before_restart_clears_when_peer_has_same_data(

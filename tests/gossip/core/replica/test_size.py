@@ -1,4 +1,4 @@
-"""Compares an entry's estimated size with its real memory use and with release 0.2's estimate."""
+"""Compares an entry's estimated size with its real memory use."""
 
 import tracemalloc
 
@@ -7,8 +7,6 @@ import pytest
 
 from gossip.core.limits import Limits
 from gossip.core.replica.canonical_json import normalise
-from gossip.core.replica.entries import Entry
-from gossip.core.replica.state import size_of
 from tests.support.child_process import run_python
 from tests.support.system import needs_proc
 
@@ -40,12 +38,6 @@ print((resident() - before) / state.size)
 )
 def test_size_estimate_is_slightly_above_resident_memory(count: int, length: int) -> None:
     assert 0.7 < float(run_python("-c", FILL, str(count), str(length)).stdout) <= 1
-
-
-@pytest.mark.parametrize("length", [0, 1, 1_600, Limits().value])
-def test_size_estimate_is_within_25_percent_of_release_0_2_estimate(length: int) -> None:
-    ours, theirs = size_of(Entry("k", 1, b"1" * length or None)), 600 + 1 + length
-    assert max(ours / theirs, theirs / ours) < 1.25
 
 
 @pytest.mark.parametrize(

@@ -208,7 +208,7 @@ def test_node_that_has_not_caught_up_discards_no_tombstones() -> None:
 def test_garbage_collection_cutoff_is_saved_and_applied_after_restart() -> None:
     subject = holding(*map(deleted, range(13)))
     [status] = [it.sync_status for it in subject.wait(2.0) if isinstance(it, StoreSyncStatus)]
-    assert status.contact > status.floor == deleted(3).version
+    assert status.floor == deleted(3).version
     again = Subject(started=False, limits=LIMITS)
     again.hold(*map(deleted, range(2, 8)))
     again.handle(Started(WALL, sync_status=status))
@@ -362,15 +362,6 @@ def test_old_tombstone_or_value_repairs_damaged_key_without_warning() -> None:
     subject.joined(1, "a")
     assert warnings(offered(subject, deleted(1), value_of(2))) == []
     assert (subject.node.why_key_may_exist("key 001"), subject.value("key 002")) == (None, b"1")
-
-
-def test_keys_that_older_release_marked_as_withheld_are_kept_and_logged_after_upgrade() -> None:
-    subject = Subject(started=False)
-    subject.hold(value_of(1))
-    status = SyncStatus(floor=deleted(5).version, withheld=("key 001",))
-    effects = subject.handle(Started(WALL, sync_status=status))
-    assert (held(subject), warnings(effects)) == (["key 001"], ["'key 001'"])
-    assert [it.sync_status for it in effects if isinstance(it, StoreSyncStatus)][-1].withheld == ()
 
 
 def test_no_hash_is_stored_for_tombstone_with_version_too_far_in_future() -> None:

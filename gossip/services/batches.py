@@ -23,7 +23,6 @@ from gossip.services.validation import (
     checked_copies,
     checked_key,
     checked_string,
-    coerced_string,
     lifetime,
     plain_string,
     value_text,
@@ -417,7 +416,7 @@ def _checked_entries(entries: Iterable[Entry | bytes | msgspec.Raw]) -> list[Ent
 
 
 def _encoded(entry: Entry) -> bytes:
-    key, origin = coerced_string("key", entry.key), plain_string(entry.origin)
+    key, origin = checked_string("key", entry.key), plain_string(entry.origin)
     return encode_entry(msgspec.structs.replace(entry, key=key, origin=origin))
 
 

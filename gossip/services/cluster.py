@@ -1,12 +1,9 @@
 """The members and tags of the cluster, and the health, metrics and history of this node."""
 
-import math
 import operator
 import sys
 from collections.abc import Iterable, Mapping
-from decimal import Decimal
-from numbers import Real
-from typing import Any, Final, SupportsIndex, cast
+from typing import Any, Final, SupportsIndex
 
 import msgspec
 from django.utils.functional import Promise
@@ -33,7 +30,7 @@ from gossip.services.dispatch import (
     running_node,
     wait,
 )
-from gossip.services.validation import checked_limit, coerced_string, lifetime, plain_string
+from gossip.services.validation import checked_limit, checked_string, lifetime, plain_string
 
 _STATUSES: Final = (*Status, "all", "absent")
 _LISTED: Final = tuple(status for status in Status if status is not Status.LOST)
@@ -345,7 +342,7 @@ async def aforget(node_id: str) -> None:
         ...     print("Removed", member.node_id)
         Removed node-4
     """
-    node_id = coerced_string("node_id", node_id, reason="member")
+    node_id = checked_string("node_id", node_id, reason="member")
     node = running_node()
     await run_in_node_loop(node, _forget(node, node_id))
 
@@ -481,7 +478,7 @@ async def ahistory(
         >>> records = await services.ahistory("peer_removed", limit=10)
         >>> failed = [record.subject for record in records]
     """
-    kind = coerced_string("kind", "" if kind in (None, "") else kind)
+    kind = checked_string("kind", kind)
     before, limit = _checked_before(before), checked_limit(limit)
     node = running_node()
     return await read(node, node.history(kind, before, limit))
@@ -647,13 +644,12 @@ def _checked_before(before: object) -> int | None:
     """Return the `before` argument of `history` as an integer that the worker can receive."""
     if before is None:
         return None
-    number: Any = operator.index(before) if isinstance(before, SupportsIndex) else before
-    if not isinstance(number, Real | Decimal) or number != number:  # noqa: PLR0124  # NaN
+    if not isinstance(before, SupportsIndex):
         raise EntryFault(
             "before",
             f"`before` must be the `number` of a record, which is an integer, not {before!r:.80}.",
         )
-    return math.ceil(min(max(cast("float", number), 0), sys.maxsize))
+    return min(max(operator.index(before), 0), sys.maxsize)
 
 
 def _parse_tag_filter(text: str) -> tuple[str, str | None]:

@@ -114,8 +114,7 @@ def coerced_string(argument: str, given: object, reason: str = "") -> str:
 
 def checked_iterable(keys: Iterable[T]) -> Iterable[T]:
     """Return `keys`, or raise `EntryFault` for a string, whose characters would be used as keys."""
-    # Allow a string of one character, because iterating over it gives the intended key.
-    if isinstance(keys, bytes | bytearray | str | Promise) and len(str(keys)) > 1:
+    if isinstance(keys, bytes | bytearray | str | Promise):
         raise EntryFault(
             "key", "`keys` must contain several keys, but it is a single string. Put it in a list."
         )

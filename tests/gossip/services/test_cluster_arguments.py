@@ -17,8 +17,8 @@ async def test_ask_for_links_raises_if_node_does_not_respond(fake):
         await services.ask_for_links()
 
 
-@pytest.mark.parametrize("before", ["7", [7], math.nan, Decimal("NaN")], ids=repr)
-async def test_history_refuses_before_that_is_not_number(fake, before):
+@pytest.mark.parametrize("before", ["7", [7], 6.5, math.nan, Decimal(7)], ids=repr)
+async def test_history_refuses_before_that_is_not_integer(fake, before):
     with pytest.raises(EntryFault, match="`before` must be the `number` of a record") as raised:
         await services.ahistory(before=before)
     assert raised.value.reason == "before"
@@ -34,11 +34,9 @@ class Index:
     [
         (None, None),
         (7, 7),
-        (6.5, 7),
-        (Decimal("6.5"), 7),
         (Index(), 7),
         (-1, 0),
-        (math.inf, sys.maxsize),
+        (2**70, sys.maxsize),
     ],
 )
 async def test_history_converts_before_to_integer_that_worker_can_receive(fake, before, sent):

@@ -1,6 +1,5 @@
-"""The conversion of string arguments, and the refusal of values that can't be stored as JSON."""
+"""The refusal of arguments of the wrong type, and of values that can't be stored as JSON."""
 
-from enum import Enum
 from uuid import UUID
 
 import pytest
@@ -13,24 +12,18 @@ from gossip.services import LIMITS
 NODE_ID = "12345678-1234-5678-1234-567812345678"
 
 
-class Member(Enum):
-    LOST = NODE_ID
-
-
-@pytest.mark.parametrize(
-    "node_id", [UUID(NODE_ID), lazystr(NODE_ID), Member.LOST], ids=["uuid", "lazy", "enum"]
-)
-async def test_forget_converts_node_id_to_string(fake, node_id):
-    fake.know(NODE_ID, "lost")
-    await services.aforget(node_id)
-    assert fake.views == []
-
-
-@pytest.mark.parametrize("node_id", [None, 7])
+@pytest.mark.parametrize("node_id", [None, 7, UUID(NODE_ID), lazystr(NODE_ID)])
 async def test_forget_refuses_node_id_of_other_type(fake, node_id):
     fake.know(str(node_id), "lost")
     with pytest.raises(EntryFault, match="`node_id` must be a string"):
         await services.aforget(node_id)
+
+
+@pytest.mark.parametrize("kinds", [["data_set", "data_sett"], "data_set", [7]])
+async def test_watch_refuses_unknown_kind(fake, kinds):
+    with pytest.raises(EntryFault, match="`kinds` must be a collection"):
+        async with services.watch(kinds=kinds):
+            pass
 
 
 def circular_dict():

@@ -161,33 +161,17 @@ class Lookup(registry.Fallback):
 
     def why_no_node(self) -> str:
         node = settings.GOSSIP
-        if why := _why_no_directory(node):
+        if why := file_in_the_way(node.data_dir) or _why_no_directory(node):
             return why
         directory = f"GOSSIP_DATA_DIR={node.data_dir}"
-        if _needs_no_port(node):
-            command = "`manage.py rungossip --no-web`"
-        else:
-            command = "`manage.py rungossip` on a free PORT,"
-        if not can_have_threads():
-            return f"{NEEDS_THREADS}; the reads need {command} with {directory}"
-        redis = " or by GOSSIP_REDIS_URL" if node.redis_url else ""
-        debug = self._why_deployed and f", and DEBUG starts none because {self._why_deployed}"
-        return (
-            f"no node responds in {directory}{redis}{debug}: if it is busy or loading its keys,"
-            " wait; if it runs elsewhere, use its machine and its GOSSIP_DATA_DIR; otherwise run"
-            f" {command} as this user and with this directory"
-        )
-
-    def no_node_advice(self) -> str | None:
-        node = settings.GOSSIP
-        if blocked := file_in_the_way(node.data_dir):
-            return blocked
-        if _why_no_directory(node) or not can_have_threads():
-            return None
         command = "rungossip --no-web`" if _needs_no_port(node) else "rungossip` on a free PORT"
+        if not can_have_threads():
+            return f"{NEEDS_THREADS}. For reads, run `manage.py {command} with {directory}"
+        redis = " or through GOSSIP_REDIS_URL" if node.redis_url else ""
+        debug = self._why_deployed and f", and DEBUG doesn't start one because {self._why_deployed}"
         return (
-            f"No running node was found for the data directory {node.data_dir}. Unless a node is"
-            f" busy or loading its keys, start one with `manage.py {command}."
+            f"no node responds in {directory}{redis}{debug}. Unless the node is busy or loading its"
+            f" keys, run `manage.py {command} as this user and with this directory"
         )
 
     def _development_store(self) -> "Contents | None":

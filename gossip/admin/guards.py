@@ -28,7 +28,7 @@ def cross_origin_refusal(request: HttpRequest) -> HttpResponse | None:
     Top-level navigation, such as following a link or submitting a form, is allowed.
     """
     if is_loaded_by_other_page(request):
-        return failure(403, "Pages of other origins may not use the admin")
+        return failure(403, "A page from another origin can't use the admin")
     return None
 
 

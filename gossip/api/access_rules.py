@@ -26,7 +26,7 @@ from django.http import HttpRequest
 from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 
 from gossip.api import policies
-from gossip.api.exceptions import NeedsTokens, OutOfScope
+from gossip.api.exceptions import NeedsTokens, OriginRefused, OutOfScope
 from gossip.api.scopes import check_unscoped, rights_of
 from gossip.conf import NodeSettings
 from gossip.conf.tokens import UNLIMITED, Right, Rights, tokens_file
@@ -82,7 +82,7 @@ def authorize(request: HttpRequest, need: AccessLevel, node: NodeSettings) -> Ri
         return UNLIMITED
     if need in READ_LEVELS:
         if is_loaded_by_other_page(request) and not _may_use_cors(request, node):
-            raise PermissionDenied("Pages of other origins may not read: see GOSSIP_CORS_ORIGINS")
+            raise OriginRefused("A page from another origin can't read from this node")
         is_probe = need is AccessLevel.HEALTH and node.read_access != "token"
         rights = (rights_in_probe if is_probe else _reader_rights)(request, node)
     else:
@@ -116,8 +116,8 @@ def _reader_rights(request: HttpRequest, node: NodeSettings) -> Rights:
     if rights := _scoped_rights(token, node):
         return rights
     raise NotAuthenticated(
-        f"Reading needs a token of GOSSIP_API_TOKENS or GOSSIP_READ_TOKENS{_file_hint(node)}, as"
-        f" bearer token or as the password of any user{_authorization_hint(request)}"
+        f"Reading needs a token from GOSSIP_API_TOKENS or GOSSIP_READ_TOKENS{_file_hint(node)}, as"
+        f" a bearer token or as the password of any user{_authorization_hint(request)}"
     )
 
 
@@ -126,7 +126,7 @@ def _listener_rights(request: HttpRequest, node: NodeSettings) -> Rights:
     # requests have no `Origin` header. The page couldn't read the stream, but the request would
     # count towards the node's limit on listeners.
     if _is_cross_origin(request) and "Origin" not in request.headers:
-        raise PermissionDenied("Pages of other sites may not listen: see GOSSIP_CORS_ORIGINS")
+        raise OriginRefused("A page from another origin can't listen for messages")
     try:
         return _writer_rights(request, node)
     except (NotAuthenticated, PermissionDenied) as refusal:
@@ -141,18 +141,18 @@ def _writer_rights(request: HttpRequest, node: NodeSettings) -> Rights:
     """
     origin = request.headers.get("Origin")
     if origin is not None and not _is_allowed_origin(origin, request, node):
-        raise PermissionDenied(f"Pages of {origin} may not write: see GOSSIP_CORS_ORIGINS")
+        raise OriginRefused(f"A page from {origin} can't write to this node")
     if not node.has_tokens:
         return _tokenless_rights(request, node)
     token = _bearer(request)
     if _is_one_of(token, node.api_tokens):
         return UNLIMITED
     if _is_one_of(token, node.read_tokens):
-        raise OutOfScope("This token can only read: writing needs one of GOSSIP_API_TOKENS")
+        raise OutOfScope("This token can only read. To write, use a token from GOSSIP_API_TOKENS")
     if rights := _scoped_rights(token, node):
         return rights
     raise NotAuthenticated(
-        f"Writing needs a bearer token of GOSSIP_API_TOKENS{_file_hint(node)}"
+        f"Writing needs a bearer token from GOSSIP_API_TOKENS{_file_hint(node)}"
         f"{_authorization_hint(request)}"
     )
 
@@ -264,9 +264,11 @@ def _authorization_hint(request: HttpRequest) -> str:
         case "":
             return ""
         case "bearer":
-            return ", and this one is not among them"
+            return ". The token that you sent isn't one of them"
         case _:
-            return ": `Authorization` holds something else, perhaps the login of a proxy"
+            return (
+                ". The Authorization header contains something else, perhaps the login of a proxy"
+            )
 
 
 def _bearer(request: HttpRequest) -> bytes:

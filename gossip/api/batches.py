@@ -57,16 +57,14 @@ async def read(request: HttpRequest) -> BatchBody:
     Large bodies wait in a queue, so that parsing them doesn't starve the event loop. Raises
     `WriteRefused` if that wait times out, and a DRF exception if the body is invalid.
     """
-    parsers.refuse_conditions(
-        request, "A batch takes no condition in a header: give a write `ifVersion`"
-    )
+    parsers.refuse_conditions(request, "Add `ifVersion` to each write instead")
     text = parsers.body(request, MAX_BATCH)
     await throttling.throttle(len(text), services.WriteRefused)
     batch = parsers.decoded(text, _decode_batch, BatchBody)
     if [batch.writes, batch.entries, batch.check].count(None) != 2:
-        raise ParseError("Invalid request body: expected either `writes` or `entries`, or `check`")
+        raise ParseError("Invalid request body: expected one of `writes`, `entries` and `check`")
     if batch.check is not None and batch.copies is not msgspec.UNSET:
-        raise ParseError("Invalid request body: `check` writes nothing, so it takes no `copies`")
+        raise ParseError("Invalid request body: you can't combine `check` with `copies`")
     return batch
 
 

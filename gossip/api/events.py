@@ -230,7 +230,7 @@ def _listing_mark() -> str | None:
     """
     stale = mark(listing=True)
     if stale in INCOMPLETE:
-        why = f"this node may lack entries of its cluster now ({stale})"
+        why = f"this node's keys may be incomplete at the moment ({stale})"
         raise services.Unavailable(why) if stale == "worker" else Unsure("behind", why)
     return stale
 

@@ -85,6 +85,12 @@ class OutOfScope(PermissionDenied):
         self.key = key
 
 
+class OriginRefused(PermissionDenied):
+    """A browser sent the request for a page whose origin isn't allowed."""
+
+    hint = "To allow the page, add its origin to GOSSIP_CORS_ORIGINS on the node."
+
+
 class NeedsTokens(PermissionDenied):
     """The node has no tokens, and doesn't serve this client without one."""
 
@@ -193,7 +199,7 @@ def server_error(request: HttpRequest) -> HttpResponse:
     """Respond to an internal error, without details. Use this view as `handler500` in a URLconf."""
     if _has_page(request, "500.html"):
         return defaults.server_error(request)
-    return failure(500, "Internal error: it is in the log of this node")
+    return failure(500, "Internal server error")
 
 
 def _effect_of_django_error(request: HttpRequest, exception: Exception) -> Effect:

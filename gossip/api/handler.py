@@ -129,7 +129,7 @@ class ApiHandler(ASGIHandler):
             return refused
         match = self.route(request.path_info)
         if (guard := guard_of(match.func)) is None:
-            return failure(403, "This route does not say which rights it needs")
+            return failure(403, "This URL isn't served, because its view has no access rules")
         # Keep the body only for POST and PUT, which need more than read access. Otherwise, a
         # read-only client could fill the memory that request bodies share (`MAX_UPLOAD_BYTES`).
         has_body = request.method in {"POST", "PUT"}

@@ -61,11 +61,11 @@ async def read(request: HttpRequest) -> SendBody:
     Large bodies wait in a queue, so that parsing them doesn't starve the event loop. Raises
     `SendRefused` if that wait times out, and a DRF exception if the body is invalid.
     """
-    parsers.refuse_conditions(request, "A message takes no condition")
+    parsers.refuse_conditions(request)
     for name in _Single.__struct_fields__:
         # Reject body fields in the query string. Ignoring `?to=` would broadcast the message.
         if name in request.GET:
-            raise ParseError(f"`{name}` is no option of this request: it is a field in its body")
+            raise ParseError(f"`{name}` isn't a query parameter. Send it in the JSON body")
     text = parsers.body(request, MAX_BATCH)
     await throttling.throttle(len(text), services.SendRefused)
     if parsers.decoded(text, _decode_kind).messages:

@@ -32,7 +32,7 @@ Peers and orchestrators connect from other machines, using host names that the n
 """
 HEALTH = "/gossip/health"
 """The path of the health report. GET and HEAD requests for it may have any `Host` header."""
-NOT_LOCAL = "Only processes of this machine may ask, and not by a proxy: see GOSSIP_HTTP_ACCESS"
+NOT_LOCAL = "This node serves only direct requests from its own machine"
 NOT_LOCAL_HINT = (
     "Send the request from the node's own machine, directly to localhost. To allow other clients,"
     " the node's operator must change GOSSIP_HTTP_ACCESS."
@@ -85,7 +85,7 @@ class HostCheck(_Middleware):
         if is_allowed_host(host, node) or _accepts_any_host(request):
             return await self.get_response(request)
         setting = "GOSSIP_ALLOWED_HOSTS" if "*" in _listed_hosts(node) else "ALLOWED_HOSTS"
-        return failure(400, f"Host '{host}' is not ours: name it in {setting}", reason="host")
+        return failure(400, f"The host '{host}' isn't in {setting}", reason="host")
 
 
 class Cors(_Middleware):

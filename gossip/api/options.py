@@ -13,12 +13,12 @@ from rest_framework.exceptions import ParseError
 from gossip.core.spelling import closest_match, suggestion
 
 ACCEPTED_BY: Final = {
-    "ttl": "`PUT`, and a field in the body of `POST`",
-    "ifVersion": "`PUT` and `DELETE`, and a field in the body of `POST`",
-    "copies": "`PUT` and `DELETE` of a key, and a field in the body of a write or a batch",
-    "prefix": "`GET /gossip/data`, `/gossip/state`, `/gossip/export` and streams",
-    "after": "`GET /gossip/data` and `/gossip/state`",
-    "limit": "`GET /gossip/data`, `/gossip/state` and `/gossip/history`",
+    "ttl": "the query of `PUT`, or the body of `POST`",
+    "ifVersion": "the query of `PUT` or `DELETE`, or the body of `POST`",
+    "copies": "the query of a key's `PUT` or `DELETE`, or the body of a write or a batch",
+    "prefix": "the query of `GET /gossip/data`, `/gossip/state`, `/gossip/export` and streams",
+    "after": "the query of `GET /gossip/data` and `/gossip/state`",
+    "limit": "the query of `GET /gossip/data`, `/gossip/state` and `/gossip/history`",
 }
 """Maps common options of the data endpoints to the requests that accept them, for error messages.
 """
@@ -42,12 +42,12 @@ def check(request: HttpRequest, known: Collection[str], *, checks_data_options: 
     for name, values in request.GET.lists():
         if name in known:
             if len(set(values)) > 1 and name not in _LISTS:
-                raise ParseError(f"`{name}` is given twice: it takes one value")
+                raise ParseError(f"`{name}` is given twice, with different values")
             continue
-        refusal = f"`{name[:40]}` is no option of this request"
+        refusal = f"`{name[:40]}` isn't a parameter of this request"
         if name in ACCEPTED_BY and (writes or checks_data_options):
-            raise ParseError(f"{refusal}: it is one of {ACCEPTED_BY[name]}")
+            raise ParseError(f"{refusal}. It belongs in {ACCEPTED_BY[name]}")
         if hint := suggestion(name, known):
             raise ParseError(refusal + hint)
         if writes and (right := closest_match(name, _WRITE_OPTIONS)):
-            raise ParseError(f"{refusal}: `{right}` is one of {ACCEPTED_BY[right]}")
+            raise ParseError(f"{refusal}. `{right}` belongs in {ACCEPTED_BY[right]}")

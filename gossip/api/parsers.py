@@ -211,7 +211,7 @@ def raw_body(request: HttpRequest, max_bytes: int = MAX_BODY) -> bytes:
     """Return the body's bytes, or raise if the body is compressed, incomplete or too large."""
     coding = request.headers.get("Content-Encoding", "")
     if coding.strip().lower() not in {"", "identity"}:
-        raise CompressedBody(coding, f"The body has Content-Encoding: {coding}: send it without")
+        raise CompressedBody(coding, f"The body must be uncompressed, not {coding}")
     try:
         sent = request.read(max_bytes + 1)
     except UnreadablePostError:
@@ -237,7 +237,7 @@ def body(request: HttpRequest, max_bytes: int = MAX_BODY) -> bytes:
     if found := _half_pair(text):
         # Report the unpaired surrogate here. The JSON parser would misreport it as truncated input.
         half = found[1].decode("latin-1")
-        raise ParseError(f"{half} is half of a surrogate pair, which UTF-8 cannot carry")
+        raise ParseError(f"The body isn't valid Unicode: {half} is half of a surrogate pair")
     return text
 
 
@@ -325,13 +325,15 @@ def copies(fields: Mapping[str, Any]) -> int | str | None:
     return int(text) if text is not None and _is_count(text) else text
 
 
-def refuse_conditions(request: HttpRequest, why: str) -> None:
+def refuse_conditions(request: HttpRequest, instead: str = "Remove the header") -> None:
     """Raise `ParseError` if the request has a precondition header such as `If-Match`.
 
     Call this for a write that doesn't support preconditions, so that it doesn't ignore one.
+    `instead` tells the client what to do.
     """
-    if any(name in request.headers for name in CONDITION_HEADERS):
-        raise ParseError(why)
+    for name in CONDITION_HEADERS:
+        if name in request.headers:
+            raise ParseError(f"This request doesn't support {name}. {instead}")
 
 
 def condition(
@@ -390,7 +392,7 @@ async def _form_write(request: HttpRequest) -> WriteBody:
     # To prevent CSRF, a form needs a bearer token, so reject forms if no tokens are configured. If
     # tokens are configured, `RouteGuard` has already checked the request's token.
     if not settings.GOSSIP.has_tokens:
-        why = f"{NOT_JSON}; a form needs a bearer token of GOSSIP_API_TOKENS"
+        why = f"{NOT_JSON}. A form needs a bearer token from GOSSIP_API_TOKENS"
         raise UnsupportedMediaType(FORM_MEDIA_TYPE, why)
     await pace_write(len(body))
     fields = _form_fields(body, (request.content_params or {}).get("charset", "utf-8").lower())
@@ -426,7 +428,7 @@ def _form_fields(body: bytes, charset: str) -> dict[str, str]:
             max_num_fields=len(_FORM_FIELDS) + 1,
         )
     except UnicodeDecodeError:
-        raise ParseError(f"Invalid form: it is not in {charset}") from None
+        raise ParseError(f"Invalid form: its encoding isn't {charset}") from None
     except ValueError:
         raise unexpected from None
     fields = dict(pairs)

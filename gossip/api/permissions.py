@@ -137,7 +137,7 @@ class RouteGuard:
         except ConfigurationError:
             # The tokens file can't be loaded. This happens only in a Django site, which keeps
             # running when its node fails to start. The node's log has the details.
-            why = "GOSSIP_TOKENS_FILE cannot be used"
+            why = "The node can't load GOSSIP_TOKENS_FILE"
             return retry_response(request, why) or self._refuse(request, 503, why, RETRY_AFTER)
         request.META[_ADMITTED] = self, node
         return None

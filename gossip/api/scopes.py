@@ -60,7 +60,7 @@ def require_unscoped(request: HttpRequest) -> None:
 
 def check_unscoped(rights: Rights) -> None:
     if rights.scope is not None:
-        raise OutOfScope(f"Token '{rights.name}' has a scope: this needs a token without one")
+        raise OutOfScope(f"Token '{rights.name}' has a scope, but this needs a token without one")
 
 
 def slices(rights: Rights, **options: Any) -> AsyncIterator[list[Entry]]:

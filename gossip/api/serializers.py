@@ -161,7 +161,7 @@ class EventsQuerySerializer(StreamQuerySerializer):
     def read(self, request: Request) -> dict[str, Any]:
         query = super().read(request)
         if query["current"] and ChangeKind.DATA_SET not in query["types"]:
-            raise serializers.ValidationError({"types": ["must list data_set for `current`"]})
+            raise serializers.ValidationError({"types": ["must include data_set for `current`"]})
         return query
 
     def validate_types(self, text: str) -> frozenset[ChangeKind]:

@@ -68,7 +68,7 @@ async def throttle(size: int, refusal: type[SendRefused | WriteRefused]) -> None
         async with asyncio.timeout(THROTTLE_TIMEOUT):
             await lock.acquire()
     except TimeoutError:
-        detail = "too many large requests wait: nothing was written or sent, try again later"
+        detail = "Too many large requests are waiting, so nothing was written or sent"
         raise refusal("overloaded", detail) from None
     began = loop.time()
     loop.call_soon(lambda: loop.call_later(loop.time() - began, lock.release))

@@ -77,7 +77,7 @@ class ConsulView(NodeView):
             # A write doesn't wait, but Consul still rejects a malformed duration.
             _wait(request.GET.get("wait", ""))
         if request.GET.get("dc", "") not in {"", DATACENTER}:
-            raise UnsupportedFeature(f"other datacenters than {DATACENTER}")
+            raise UnsupportedFeature(f"datacenters other than {DATACENTER}")
         if any(request.headers.get(f"X-Consul-{name}") for name in ("Namespace", "Partition")):
             raise UnsupportedFeature("namespaces and partitions")
 

@@ -120,7 +120,8 @@ class Result:
         Result.held += len(part)
         if self.size > SMALL_BODY_BYTES and Result.held > MAX_HELD_BYTES:
             raise Unavailable(
-                f"responses take {MAX_HELD_BYTES >> 20} MiB at most: ask for a longer prefix"
+                f"the responses in progress would exceed {MAX_HELD_BYTES >> 20} MiB of memory."
+                " Request fewer keys, by using a longer prefix"
             )
 
     @property
@@ -283,4 +284,4 @@ def require_complete() -> None:
     the data from before the partition, and its catalog keeps the services that were just cut off.
     """
     if (stale := mark()) not in {None, Mark.MINORITY}:
-        raise Unavailable(f"this node may lack keys or members ({stale}): ask another one")
+        raise Unavailable(f"this node's keys or members may be incomplete ({stale})")

@@ -69,7 +69,7 @@ class KvView(QueryView):
     async def put(self, request: Request, **_path: str) -> HttpResponseBase:
         require_right(request, "write", self.key)
         if integer(request, "flags"):
-            raise UnsupportedFeature("flags other than 0, which locks use too")
+            raise UnsupportedFeature("flags other than 0, or the locks that use them")
         if not hasattr(request, "scope") and _has_unsized_body(request):
             # Under WSGI, Django would treat the body as empty.
             raise UnsupportedFeature("a body without Content-Length under WSGI")
@@ -92,7 +92,7 @@ class KvView(QueryView):
         require_right(request, "write", self.key)
         only_if = _condition(request)
         if "recurse" in request.GET and only_if is not None:
-            raise ParseError("`recurse` and `cas` exclude each other")
+            raise ParseError("You can't combine `recurse` with `cas`")
         # Fail if the node may be behind, because keys that it lacks could survive the delete.
         require_complete()
         if "recurse" in request.GET:
@@ -144,7 +144,7 @@ class KvView(QueryView):
                 yield items
                 opening = b","
         if damaged := (await services.aoverview()).damaged:
-            raise services.Unavailable(f"the list may lack keys that are damaged: {damaged}")
+            raise services.Unavailable(f"the list may omit damaged keys ({damaged} in all)")
         if opening == b",":
             yield b"]"
         elif "keys" in query and not self.key:
@@ -243,7 +243,7 @@ def _has_unsized_body(request: Request) -> bool:
 
 
 def _condition(request: Request) -> Condition | None:
-    parsers.refuse_conditions(request, "Conditions in headers are not supported here: use `cas`")
+    parsers.refuse_conditions(request, "Use `cas` instead")
     if (version := integer(request, "cas")) is None:
         return None
     # Require the key to have a value as well as the right version, because an expired key keeps its

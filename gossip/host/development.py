@@ -53,7 +53,7 @@ def start() -> registry.NodeHandle:
     error: GossipError | None = None
     while (node := registry.running()) is None:
         if time.monotonic() > deadline:
-            raise Unavailable(f"the node has not started: {error or 'it still loads its state'}")
+            raise Unavailable(f"the node has not started: {error or 'it is still loading'}")
         with _starting.setdefault(pid, Lock()):
             if (thread := _threads.get(pid)) is None or not thread.is_alive():
                 thread = _threads[pid] = _NodeThread()

@@ -278,7 +278,7 @@ class RpcServer:
             _log.error("request_failed", exc_info=error)
             failure = WriteUnanswered if request.method in protocol.WRITING else Unavailable
             response = protocol.error_response(
-                request.number, failure("the node failed to answer"), protocol.WORKER
+                request.number, failure("the worker hit an unexpected error"), protocol.WORKER
             )
         responses.put(response)
 

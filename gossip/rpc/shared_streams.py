@@ -80,7 +80,7 @@ class Sender:
         except GossipError as error:
             self._put(request.number, error)
         except Exception:  # a bug: the subscriber must not wait for ever
-            self._put(request.number, Unavailable("the node failed to answer"))
+            self._put(request.number, Unavailable("the worker hit an unexpected error"))
             raise
 
     def _put(self, number: int, result: object) -> asyncio.Event:

@@ -102,7 +102,7 @@ class _Subscriptions(Generic[T]):
         if not first.done():
             first.set_result(result)
         elif isinstance(result, GossipError):
-            lost = WatchEnded("lost", f"what happened may be lost: {result}")
+            lost = WatchEnded("lost", f"events may have been lost: {result}")
             watch.end(result if isinstance(result, WatchEnded) else lost)
             self._leave(watch)
         # If the caller was just cancelled, the result may be the confirmation instead of a batch.

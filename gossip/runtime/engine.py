@@ -146,7 +146,7 @@ class Engine:
             reasons.append(unready.reason())
         if self._components.offline_dir:
             reasons.append(
-                Problem.OFFLINE.reason(f"this is what {self._components.offline_dir} holds")
+                Problem.OFFLINE.reason(f"serving a backup from {self._components.offline_dir}")
             )
         if self._components.rules is not None:
             reasons += self._components.rules.problems

@@ -39,4 +39,4 @@ class FetchRunner:
             return None, str(error)
         except Exception:  # noqa: BLE001  # a bug in one fetch must not end the others
             _log.exception("fetcher_failed", url=fetch.url)
-            return None, "the fetch failed by a bug"
+            return None, "the download failed because of a bug in gossipnode"

@@ -91,7 +91,7 @@ class Recorder:
         self._began = now.monotonic
         kinds = (record.kind for record in self.history.page())
         last = next((kind for kind in kinds if kind in {"started", "stopped"}), "stopped")
-        detail = "" if last == "stopped" else "the time before, it ended without a stop"
+        detail = "" if last == "stopped" else "the previous run didn't shut down cleanly"
         if detail:
             _log.warning(
                 "was_not_stopped",

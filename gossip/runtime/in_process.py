@@ -53,6 +53,7 @@ A client that stops reading would otherwise keep their values in memory after th
 With this limit, all such clients together keep only what was overwritten during this time.
 """
 
+_READ_ONLY = "this node serves a read-only backup from {}"
 _check_encodable = msgspec.msgpack.encode
 """Raises an exception in the caller if a request contains an object that can't be encoded.
 
@@ -271,7 +272,7 @@ class InProcessNode:
 
     async def tag(self, name: str, value: str | None, lifetime: int | None) -> None:
         if self._offline_dir:
-            raise WriteRefused("offline", f"this is what {self._offline_dir} holds, to be read")
+            raise WriteRefused("offline", _READ_ONLY.format(self._offline_dir))
         _check_encodable((name, value, lifetime))
         await self._driver.tag(TagRequested(name, value, lifetime))
 
@@ -304,7 +305,7 @@ class InProcessNode:
     ) -> Written[tuple[Entry, ...]]:
         """Wait until the node can decide on these writes, queue them, and return its reply."""
         if self._offline_dir:
-            raise WriteRefused("offline", f"this is what {self._offline_dir} holds, to be read")
+            raise WriteRefused("offline", _READ_ONLY.format(self._offline_dir))
         _check_encodable(writes)
         queue = self._driver.write_queue
         for wait in client_rules.waits_before_write(self._node, writes, copies or queue.copies):
@@ -323,7 +324,7 @@ class InProcessNode:
 
     async def send(self, messages: list[Outgoing]) -> None:
         if self._offline_dir:
-            raise SendRefused("offline", f"this is what {self._offline_dir} holds, to be read")
+            raise SendRefused("offline", _READ_ONLY.format(self._offline_dir))
         _check_encodable(messages)
         await self._wait(client_rules.first_connections(self._node))
         await self._driver.message_queue.send(messages)

@@ -55,11 +55,11 @@ CALL_OVERHEAD: Final = 1_000
 _UNREACHABLE: Final = {
     "unknown": "is not listed",
     "gone": "has left or is lost",
-    "unsupported": "runs software that takes no messages",
+    "unsupported": "is a legacy node, which can't receive messages",
 }
 _UNPROVEN: Final = (
-    "This node's id does not come from its key, so members refuse its messages:"
-    " list all members in GOSSIP_MEMBERS_FILE"
+    "This node's ID isn't derived from its key, so other members reject its messages."
+    " List all members in GOSSIP_MEMBERS_FILE"
 )
 
 
@@ -179,7 +179,7 @@ class MessageQueue:
     async def _wait(self, destinations: frozenset[str], messages: Sequence[Outgoing]) -> None:
         size, queue = CALL_OVERHEAD + _size(messages), self._queues.get(destinations, _Queue())
         if queue.size + size > MAX_WAITING_BYTES or self._waiting_size + size > ALL_WAITING:
-            raise self._overloaded("too many messages wait to be sent")
+            raise self._overloaded("too many messages are waiting")
         loop = asyncio.get_running_loop()
         waiter = loop.create_future()
         timer = loop.call_later(SEND_TIMEOUT, self._time_out, waiter)
@@ -199,11 +199,11 @@ class MessageQueue:
 
     def _time_out(self, waiter: asyncio.Future[None]) -> None:
         if not waiter.done():
-            waiter.set_exception(self._overloaded("the peers do not take messages as fast"))
+            waiter.set_exception(self._overloaded("the other members can't keep up"))
 
     def _overloaded(self, detail: str) -> SendRefused:
         self.refused += 1
-        return SendRefused("overloaded", f"{detail}: nothing was sent, try again later")
+        return SendRefused("overloaded", f"{detail}, so nothing was sent. Try again later")
 
 
 def _size(messages: Sequence[Outgoing]) -> int:

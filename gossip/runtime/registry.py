@@ -67,13 +67,6 @@ class Fallback:
             " Django, use gossipnode.client instead."
         )
 
-    def no_node_advice(self) -> str | None:
-        """Return a plain explanation to show below `why_no_node` in a traceback, if there is one.
-
-        That message can be part of an HTTP response, so its wording can't change.
-        """
-        return None
-
 
 class _Lookup:
     """The places where this process looks for its node."""

@@ -237,7 +237,7 @@ class Subscription(Generic[T]):
 
     def _drop_as_slow(self) -> bool:
         self._queue.clear()
-        self.end(WatchEnded("slow", "the reader was too slow for what happened"))
+        self.end(WatchEnded("slow", "the reader was too slow, and has missed events"))
         return False
 
     def end(self, ended: WatchEnded) -> None:

@@ -116,11 +116,11 @@ class Watchers(Generic[T]):
         limit = MAX_INTERNAL if interest.internal else _max_watchers(self._kind.descriptors)
         if (self._internal if interest.internal else self.counts.watching + beginning) < limit:
             return
-        remedy = "use another node"
+        remedy = "Use another node"
         if not interest.internal and limit < WATCHERS:
-            remedy = f"raise its `ulimit -n` to {WATCHERS * self._kind.descriptors}"
+            remedy = f"Raise its `ulimit -n` to {WATCHERS * self._kind.descriptors}"
         name = self._kind.name
-        refusal = WatchRefused(f"this node has as many {name}s as it can, {limit}: {remedy}")
+        refusal = WatchRefused(f"this node is at its limit of {limit:,} {name}s. {remedy}")
         self.count_refusal(interest, refusal)
         raise refusal
 

@@ -197,7 +197,9 @@ class WriteQueue:
             if reply.done():
                 continue
             if request in self._awaiting_copies:
-                detail = "the write is made, but the node stopped before it had counted the copies"
+                detail = (
+                    "the write is stored, but the node stopped before its copies were confirmed"
+                )
                 reply.set_exception(WriteUnconfirmed(1, detail))
             elif request in self.committing:
                 reply.set_exception(WriteUnanswered("the node is stopping"))

@@ -395,11 +395,11 @@ def _checked_write(write: Write) -> KeyWrite:
     # `gossipnode.client.Write` represents a delete with the value None, so accept that too.
     has_value = write.value is not msgspec.UNSET and not (write.delete and write.value is None)
     if write.delete == has_value:
-        raise EntryFault("batch", "a write has either a value or `delete`")
+        raise EntryFault("batch", "a write needs either a value or `delete`, but not both")
     if not write.delete:
         return KeyWrite(key, value_text(write.value), only_if, lifetime(write.ttl))
     if write.ttl is not None:
-        raise EntryFault("ttl", "a delete has no ttl")
+        raise EntryFault("ttl", "a delete can't have a `ttl`")
     return KeyWrite.delete(key, only_if)
 
 
@@ -443,7 +443,7 @@ def _with_key(key: str | None, fault: EntryFault) -> EntryFault:
 def _checked_count(items: Iterable[T]) -> Sequence[T]:
     taken = list(islice(items, LIMITS.batch_keys + 1))
     if len(taken) > LIMITS.batch_keys:
-        raise EntryFault("batch-size", f"a batch has at most {LIMITS.batch_keys:,} keys")
+        raise EntryFault("batch-size", f"a batch can have at most {LIMITS.batch_keys:,} keys")
     return taken
 
 
@@ -451,5 +451,5 @@ def _add_size(size: int, write: KeyWrite | Entry) -> int:
     size += batch_size((write,))
     if size > LIMITS.batch_bytes:
         most = f"{LIMITS.batch_bytes:,} bytes"
-        raise EntryFault("batch-size", f"the keys and values of a batch have at most {most}")
+        raise EntryFault("batch-size", f"a batch's keys and values can total at most {most}")
     return size

@@ -663,16 +663,14 @@ async def _forget(node: NodeInterface, node_id: str) -> None:
         # The cached members can't show whether this one is still connected.
         raise Unavailable(now.problems[Problem.WORKER].removeprefix("worker: "))
     if node_id == now.me.node_id:
-        raise ForgetRefused(f"Member '{node_id}' is this node: stop it, and ask another one")
+        raise ForgetRefused(f"Member '{node_id}' is this node, which can't forget itself")
     wanted = MemberFilter(node_id=node_id)
     if not (views := await node.find_members(wanted) or wanted.select(await node.absent())):
         raise UnknownMember(node_id)
     found = views[0]
     # The connection to a machine that lost power stays open for a while, so check the status too.
     if found.linked and found.status not in ("suspected", "lost"):
-        raise ForgetRefused(
-            f"Member '{node_id}' is connected: stop it, and it is removed by itself"
-        )
+        raise ForgetRefused(f"Member '{node_id}' is connected, so it can't be forgotten")
     await node.forget(node_id)
 
 

@@ -49,8 +49,6 @@ class NoEngine(GossipError):
         fallback = registry.fallback()
         known = registry.why_given_up() or fallback.why_refused()
         super().__init__(known or (_OWN_NODE_DOWN if ours else fallback.why_no_node()))
-        if not (known or ours) and (advice := fallback.no_node_advice()):
-            self.add_note(advice)
 
 
 class UnknownKey(GossipError, KeyError):

@@ -236,7 +236,7 @@ def checked_message(
     to = None if to is None else checked_string("to", to)
     # Reject `to=""`. The core would send the message to all members, but the caller meant one.
     if to is not None and not (0 < len(to) <= LIMITS.key and _is_unicode(to)):
-        raise EntryFault("to", "the addressee is no node id")
+        raise EntryFault("to", "`to` must be the node ID of a member")
     return user_messages.Outgoing(
         checked_identifier("topic", topic), value_text(value), to or "", replies
     )
@@ -555,7 +555,7 @@ def _checked_batch(messages: Iterable[object], to: str | None) -> list[user_mess
         size += len(each.topic.encode()) + len(checked[-1].value)
         if len(checked) > LIMITS.batch_keys or size > LIMITS.batch_bytes:
             most = f"{LIMITS.batch_keys:,} messages and {LIMITS.batch_bytes:,} bytes"
-            raise EntryFault("batch-size", f"a batch has at most {most} of topics and values")
+            raise EntryFault("batch-size", f"a batch can have at most {most}")
     return checked
 
 
@@ -592,14 +592,14 @@ def _checked_listenable(topic: str) -> str:
     """Return the topic or prefix, or raise `EntryFault` if it is reserved for replies."""
     topic = checked_identifier("topic", topic)
     if topic.startswith(REPLIES):
-        raise EntryFault("topic", f"topics under {REPLIES} are for replies: no listener gets them")
+        raise EntryFault("topic", f"topics that start with {REPLIES} are reserved for replies")
     return topic
 
 
 def _checked_wait(wait: float) -> float:
     wait = checked_seconds("wait", wait)
     if not 0 < wait <= LONGEST_WAIT:
-        raise EntryFault("wait", f"a wait is more than 0 and at most {LONGEST_WAIT} seconds")
+        raise EntryFault("wait", f"`wait` must be more than 0 and at most {LONGEST_WAIT} seconds")
     return wait
 
 

@@ -129,20 +129,8 @@ def checked_identifier(what: str, name: str) -> str:
     except UnicodeEncodeError:
         raise EntryFault(what, f"the {what} is not valid Unicode") from None
     if not 1 <= size <= LIMITS.key:
-        fault = EntryFault(what, f"a {what} has 1 to {LIMITS.key} bytes, this one {size}")
-        advice = f"Use a shorter {what}, such as a hash." if size else f"The {what} can't be empty."
-        raise _with_advice(fault, advice)
+        raise EntryFault(what, f"a {what} must have 1 to {LIMITS.key} bytes, not {size:,}")
     return name
-
-
-def _with_advice(fault: EntryFault, advice: str) -> EntryFault:
-    """Add advice that Python prints in the traceback, below the exception's message.
-
-    Use this if an HTTP request can cause the same error. The message is then part of the HTTP API,
-    so its wording can't change.
-    """
-    fault.add_note(advice)
-    return fault
 
 
 def value_text(value: object) -> bytes:
@@ -150,19 +138,7 @@ def value_text(value: object) -> bytes:
 
     Raises `EntryFault` if the value is invalid, or wouldn't be read back as it was given.
     """
-    if isinstance(value, msgspec.Raw):
-        return exact(bytes(value), LIMITS)
-    given = _json(value)
-    try:
-        return exact(given, LIMITS)
-    except EntryFault as fault:
-        if fault.reason == "value-size":
-            _with_advice(
-                fault,
-                f"This value has {len(given):,} bytes as JSON. Split it over several keys or"
-                " messages, or keep it in a file or a model and pass only a reference.",
-            )
-        raise
+    return exact(bytes(value) if isinstance(value, msgspec.Raw) else _json(value), LIMITS)
 
 
 def checked_seconds(argument: str, given: object) -> float:
@@ -203,8 +179,7 @@ def lifetime(ttl: float | None) -> int | None:
     if ttl is None:
         return None
     if not 0 < checked_seconds("ttl", ttl) <= LONGEST_TTL:
-        fault = EntryFault("ttl", f"a ttl is more than 0 and at most {LONGEST_TTL:,} seconds")
-        raise _with_advice(fault, "Pass a number in that range, or None to disable expiry.")
+        raise EntryFault("ttl", f"`ttl` must be more than 0 and at most {LONGEST_TTL:,} seconds")
     return max(1, round(ttl * 1000))
 
 

@@ -18,8 +18,8 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management import BaseCommand, ManagementUtility
 
 NEEDS_THREADS: Final = (
-    "under gevent and eventlet, and in the master of uWSGI, only the synchronous reads of keys"
-    " work, such as `get`: use `gossipnode.client` for writes and all else"
+    "under gevent or eventlet, or in uWSGI's master process, only synchronous reads such as `get`"
+    " work. Use `gossipnode.client` for everything else"
 )
 
 _DJANGO_PROGRAMS: Final = ("manage.py", "django-admin", "django/__main__.py")

@@ -62,7 +62,7 @@ class PeerView(NodeView):
 
     async def delete(self, request: Request, id: str) -> Response:  # noqa: A002  (URL parameter)
         """Forget a member that will not come back."""
-        parsers.refuse_conditions(request, "Forgetting a member doesn't support condition headers")
+        parsers.refuse_conditions(request)
         node_id = parsers.key_in_path(request, id)
         # `aforget` also raises `Unavailable` if the worker is lost after it has received the call.
         self.inconclusive_errors = (services.Unavailable,)
@@ -90,7 +90,7 @@ class TagView(NodeView):
     async def put(self, request: Request, name: str) -> HttpResponseBase:
         """Set a tag of this node: the body is its value."""
         ttl = parsers.write_options(request).lifetime
-        parsers.refuse_conditions(request, "A tag takes no condition")
+        parsers.refuse_conditions(request)
         name = parsers.key_in_path(request, name)
         require_right(request, "tags", name)
         await services.atag(name, parsers.text(request), ttl=ttl)
@@ -98,7 +98,7 @@ class TagView(NodeView):
 
     async def delete(self, request: Request, name: str) -> HttpResponseBase:
         """Remove a tag of this node."""
-        parsers.refuse_conditions(request, "A tag takes no condition")
+        parsers.refuse_conditions(request)
         name = parsers.key_in_path(request, name)
         require_right(request, "tags", name)
         await services.auntag(name)

@@ -214,7 +214,7 @@ async def _check(request: Request, keys: Sequence[str]) -> HttpResponseBase:
     """Respond to a dry run: check the token's scope, and report keys that other nodes own."""
     if len(keys) > services.LIMITS.batch_keys:
         most = services.LIMITS.batch_keys
-        raise services.EntryFault("batch-size", f"a batch has at most {most:,} keys")
+        raise services.EntryFault("batch-size", f"a batch can have at most {most:,} keys")
     for key in keys:
         require_right(request, "write", services.checked_key(key))
     admission = settings.GOSSIP.admission
@@ -228,11 +228,11 @@ async def _check(request: Request, keys: Sequence[str]) -> HttpResponseBase:
 
 def _require_all_keys(node: Overview) -> None:
     if node.damaged:
-        raise Unsure("damaged", f"the export would lack keys that are damaged: {node.damaged}")
+        raise Unsure("damaged", f"the export would omit damaged keys ({node.damaged} in all)")
     # Check for the health problem `BEHIND` too. When a node serves a backup with `--offline`,
     # `node.complete` can be True even though keys are missing from that backup.
     if not node.complete or Problem.BEHIND in node.problems:
-        raise Unsure("behind", "the export would lack keys: this node is behind its cluster")
+        raise Unsure("behind", "the export would omit keys, because this node hasn't caught up")
 
 
 def _is_not_modified(request: Request, tag: str) -> bool:

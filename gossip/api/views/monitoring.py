@@ -92,8 +92,8 @@ class LinkView(NodeView):
 
     async def get(self, _request: Request) -> HttpResponse:
         message = (
-            "This path speaks WebSocket. A proxy in between has to pass on the headers Upgrade and"
-            " Connection"
+            "This path accepts only WebSocket connections. If you use a proxy, make it pass on the"
+            " Upgrade and Connection headers"
         )
         hint = (
             "/ws is only for connections from other nodes. Clients use the paths under /gossip/,"

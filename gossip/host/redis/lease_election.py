@@ -325,7 +325,7 @@ class StandbyMonitor:
         lost = datetime.fromtimestamp(self._seen / 1000, UTC)
         return (
             Problem.STANDBY.reason(
-                f"none since {lost:%Y-%m-%dT%H:%M:%SZ}, so nobody would take over"
+                f"none since {lost:%Y-%m-%dT%H:%M:%SZ}, so nothing would take over"
             ),
         )
 

@@ -114,7 +114,7 @@ class LeaseGuard:
     def _raise_if_taken_over(self) -> None:
         if self._taken_over:
             raise TakenOver(
-                "another worker has taken over this node: start this one again to stand by"
+                "another worker has taken over this node. Restart this process as its standby"
             )
 
     def _start_check(self, check: Callable[[], Coroutine[Any, Any, None]]) -> asyncio.Task[None]:

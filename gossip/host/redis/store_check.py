@@ -81,8 +81,8 @@ async def compare(theirs: Store, alias: str, stored: StoredEntries) -> Match:
 def advice(settings: NodeSettings) -> str:
     """Return an error message about mismatched databases. It omits paths, as clients may see it."""
     return (
-        f"the worker with GOSSIP_REDIS_PREFIX={settings.redis_prefix!r} has another database than"
-        " this process: give each node its own prefix, or give the processes of one node the same"
+        f"the worker with GOSSIP_REDIS_PREFIX={settings.redis_prefix!r} uses another database."
+        " Give each node its own prefix, or give the processes of one node the same"
         " GOSSIP_DATA_DIR or PostgreSQL database"
     )
 

@@ -136,7 +136,7 @@ async def test_admin_allows_cross_origin_links_but_rejects_cross_origin_script_t
     for page in ("login/", "", "gossip/entryrow/", "gossip/peerrow/", "auth/user/", "missing/"):
         refused = await web.get(root + page, headers=SCRIPT)
         assert refused.status_code == 403
-        assert "may not use the admin" in refused.text
+        assert "can't use the admin" in refused.text
         linked = await web.get(root + page, headers=LINK)
         assert linked.status_code == (200 if page == "login/" else 302)
         for response in (refused, linked):

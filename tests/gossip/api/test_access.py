@@ -186,7 +186,7 @@ async def test_write_from_foreign_origin_is_refused(
 ) -> None:
     answer = await write(client, Origin=origin)
     assert answer.status_code == 403
-    assert "GOSSIP_CORS_ORIGINS" in answer.json()["message"]
+    assert "GOSSIP_CORS_ORIGINS" in answer.json()["hint"]
     assert await fake.get("k") is None
 
 

@@ -57,7 +57,7 @@ async def test_write_fails_with_503_if_tokens_file_is_missing(configure, fake, t
     client = configure(tokens_file=tmp_path / "missing.toml")
     response = await client.put("/gossip/data/k", json=1, headers={"Authorization": "Bearer a"})
     assert response.status_code == 503
-    assert "GOSSIP_TOKENS_FILE cannot be used" in response.text
+    assert "can't load GOSSIP_TOKENS_FILE" in response.text
     assert await fake.held() == []
 
 
@@ -115,7 +115,7 @@ async def test_forwarded_host_is_ignored_by_default(client, settings):
     headers = {"Host": "127.0.0.1", "X-Forwarded-Host": "node.example"}
     response = await client.get("/gossip/data", headers=headers)
     assert response.status_code == 400
-    assert "'127.0.0.1' is not ours" in response.text
+    assert "'127.0.0.1' isn't in" in response.text
 
 
 async def test_embedded_node_ignores_allowed_hosts_of_site(client, settings):

@@ -72,7 +72,7 @@ async def test_a_compressed_body_is_refused_with_415(
     for method, path in (("POST", "/gossip/data"), ("PUT", "/gossip/data/k")):
         answer = await client.request(method, path, content=gzip.compress(b"1"), headers=headers)
         assert answer.status_code == 415
-        expected = f"The body has Content-Encoding: {coding}: send it without"
+        expected = f"The body must be uncompressed, not {coding}"
         assert answer.json()["message"] == expected
     assert await fake.held() == []
 

@@ -7,7 +7,7 @@ async def test_export_is_refused_if_data_is_incomplete_without_health_problem(cl
     fake.set_overview(complete=False)
     response = await client.get("/gossip/export")
     assert response.status_code == 503
-    assert "export would lack keys" in response.json()["message"]
+    assert "export would omit keys" in response.json()["message"]
 
 
 @pytest.mark.parametrize("state", [{"complete": False}, {"damaged": 1}], ids=["behind", "damaged"])

@@ -156,7 +156,7 @@ async def test_watcher_over_limit_gets_503(client: httpx.AsyncClient, fake: Fake
     answer = await client.get("/gossip/events")
     assert answer.status_code == 503
     assert answer.headers["Retry-After"] == "1"
-    assert "as many watchers as it can" in answer.json()["message"]
+    assert "at its limit of" in answer.json()["message"]
     stats = (await client.get("/gossip/stats")).json()["stats"]
     assert (stats["watchers"], stats["watchersRefused"]) == (WATCHERS, 1)
     assert stats["watchersDropped"] == 0

@@ -94,8 +94,6 @@ async def test_an_internal_error_reveals_no_details(
     fake.views = None  # type: ignore[assignment]
     answer = await client.get("/gossip/peers")
     assert answer.status_code == 500
-    assert answer.json() == error_body(
-        "Internal error: it is in the log of this node", "internal", "unknown"
-    )
+    assert answer.json() == error_body("Internal server error", "internal", "unknown")
     assert "Traceback" not in answer.text
     assert "NoneType" not in answer.text

@@ -79,7 +79,7 @@ async def test_option_meant_for_another_endpoint_or_method_gets_400(
     answer = await client.request(method, path, json={"key": "k", "value": 2})
     assert answer.status_code == 400
     option = path.partition("?")[2].partition("=")[0]
-    assert answer.json()["message"].startswith(f"`{option}` is no option of this request: ")
+    assert answer.json()["message"].startswith(f"`{option}` isn't a parameter of this request")
     assert await fake.get("k") is stored
 
 
@@ -177,7 +177,7 @@ async def test_misspelt_parameter_gets_400_suggesting_correct_name(
     response = await client.request(method, f"/gossip/{path}?{wrong}=1", json=body)
     assert response.status_code == 400
     message = response.json()["message"]
-    assert message.startswith(f"`{wrong}` is no option of this request: ")
+    assert message.startswith(f"`{wrong}` isn't a parameter of this request")
     assert f"`{right}`" in message
     assert await fake.get("k") is stored
 

@@ -407,9 +407,9 @@ def test_missing_node_raises_operational_error_only_during_startup_and_migration
     project = Project(tmp_path, GUARDED | {"settings.py": FILES["settings.py"]})
     _, output = project.python("-c", PREPARES_AND_WORKS)
     assert output.count("guarded NoEngine no node") == output.count("constance_default") == 3
-    *_, error, note = output.splitlines()
+    error = output.splitlines()[-1]
     assert error.startswith("gossip.services.dispatch.NoEngine: ")
-    assert "manage.py rungossip" in note
+    assert "manage.py rungossip" in error
 
 
 @pytest.mark.parametrize(

@@ -201,7 +201,7 @@ async def test_history_view_describes_each_kind_of_event(
     client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     for kind, subject, name, detail in (
-        ("started", "0.2.0", "", "the time before, it ended without a stop"),
+        ("started", "0.2.0", "", "the previous run didn't shut down cleanly"),
         ("met", "", "", "999"),
         ("peer_removed", "0xa", "node3", "it does not answer"),
         ("trouble", "journal", "", "journal: disk full"),

@@ -60,19 +60,18 @@ def test_production_reads_need_existing_database_and_writes_need_running_node(
         assert refuses(shell, WRITE.format(3))
 
 
-def failed_write(project: Project) -> list[str]:
-    """Return the last two lines of the traceback of a write that fails."""
+def failed_write(project: Project) -> str:
+    """Return the last line of the traceback of a write that fails."""
     program = "import django; django.setup(); from gossip import services; services.set('k', 1)"
     code, output = project.python("-c", program)
     assert code == 1, output
-    return output.splitlines()[-2:]
+    return output.splitlines()[-1]
 
 
 def test_traceback_of_write_without_node_says_how_to_start_one(project: Project) -> None:
-    message, note = failed_write(project)
+    message = failed_write(project)
     assert "NoEngine: no node responds in" in message
-    assert "if it is busy or loading its keys, wait" in message
-    assert "or loading its keys, start one with `manage.py rungossip --no-web`." in note
+    assert "or loading its keys, run `manage.py rungossip --no-web` as this user" in message
 
 
 # Development
@@ -81,9 +80,8 @@ def test_traceback_of_write_without_node_says_how_to_start_one(project: Project)
 def test_traceback_names_file_in_place_of_data_directory(laptop: Project) -> None:
     laptop.data_dir.parent.mkdir(parents=True, exist_ok=True)
     laptop.data_dir.write_text("")
-    message, note = failed_write(laptop)
-    assert "NoEngine: no node responds in" in message
-    assert f"{laptop.data_dir} is a file, not a directory. Rename" in note
+    message = failed_write(laptop)
+    assert f"{laptop.data_dir} is a file, not a directory. Rename" in message
 
 
 def test_log_says_that_keys_are_gone_after_data_directory_is_deleted(laptop: Project) -> None:
@@ -326,6 +324,6 @@ def test_sync_reads_work_in_async_views_during_blue_green_deployment(project: Pr
 
 def test_read_in_settings_module_explains_that_settings_are_loading(project: Project) -> None:
     project.add({"settings.py": "from gossip import services\nservices.get_value('k')"})
-    last = failed_write(project)[-1]
+    last = failed_write(project)
     assert "can't be read or written while Django loads the settings" in last
     assert "INSTALLED_APPS" not in last

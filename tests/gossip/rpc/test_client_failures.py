@@ -124,4 +124,4 @@ async def test_unexpected_worker_exception_ends_subscription_with_unavailable(wo
     error = await asyncio.wait_for(results.get(), DEADLINE)
     unsubscribe()
     assert isinstance(error, Unavailable)
-    assert str(error) == "the node failed to answer"
+    assert str(error) == "the worker hit an unexpected error"

@@ -45,7 +45,7 @@ async def test_watcher_limit_is_unchanged_by_earlier_watches(client):
         await until(lambda: not client.subscribed)
     for _ in range(2):
         await client.watch()
-    with pytest.raises(WatchRefused, match="as many watchers as it can, 2"):
+    with pytest.raises(WatchRefused, match="its limit of 2 watchers"):
         await client.watch()
     assert client.watches.counts.watching == 2
 

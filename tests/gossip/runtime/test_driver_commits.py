@@ -157,7 +157,7 @@ async def test_shutdown_after_commit_raises_write_unconfirmed():
     async with running(node := ScriptedNode(awaiting_copies)) as driver:
         write = asyncio.create_task(driver.write_queue.write([KeyWrite("k", b"1")], 2))
         await until(lambda: commits(node))
-    with pytest.raises(WriteUnconfirmed, match="before it had counted the copies"):
+    with pytest.raises(WriteUnconfirmed, match="before its copies were confirmed"):
         await write
 
 

@@ -41,7 +41,11 @@ async def test_fetcher_exception_is_logged_and_reported_as_failed_fetch() -> Non
         raise ValueError("a bug")
 
     with capture_logs() as logs:
-        assert await answers(fetcher) == (fetch().url, None, "the fetch failed by a bug")
+        assert await answers(fetcher) == (
+            fetch().url,
+            None,
+            "the download failed because of a bug in gossipnode",
+        )
     assert [line["event"] for line in logs] == ["fetcher_failed"]
 
 

@@ -95,7 +95,7 @@ def test_start_record_mentions_previous_unclean_shutdown(clock: Clock) -> None:
         details.append(history.page(limit=1)[0].detail)
         if stopped:
             recorder.end()
-    assert details == ["", "", "the time before, it ended without a stop"]
+    assert details == ["", "", "the previous run didn't shut down cleanly"]
 
 
 def test_start_and_end_of_health_problem_are_recorded(recorder: Recorder, clock: Clock) -> None:

@@ -97,7 +97,7 @@ async def test_send_is_rejected_if_total_size_of_waiting_messages_exceeds_limit(
     node.congested = True
     third = b"1" * (message_queue.ALL_WAITING // 3)
     waiting = [await node.waiting("t", to, third) for to in "ab"]
-    with pytest.raises(SendRefused, match="too many messages wait"):
+    with pytest.raises(SendRefused, match="too many messages are waiting"):
         await node.senders.send([Outgoing("t", third, "c")])
     node.senders.close()
     assert [await refusal(each) for each in waiting] == ["stopping"] * 2
@@ -118,7 +118,7 @@ async def test_full_destination_queue_rejects_send_and_close_fails_blocked_sends
     node.congested = True
     half = b"1" * (message_queue.MAX_WAITING_BYTES // 2)
     waiting = await node.waiting("a", value=half)
-    with pytest.raises(SendRefused, match="too many messages wait"):
+    with pytest.raises(SendRefused, match="too many messages are waiting"):
         await node.senders.send([Outgoing("b", half)])
     node.senders.close()
     assert await refusal(waiting) == "stopping"

@@ -84,7 +84,7 @@ async def test_low_file_descriptor_limit_rejects_watchers_and_logs_once(
     begin(feed)
     with capture_logs() as logged:
         for _ in range(3):
-            with pytest.raises(WatchRefused, match="2: raise its `ulimit -n` to 4096"):
+            with pytest.raises(WatchRefused, match=r"2 watchers\. Raise its `ulimit -n` to 4096"):
                 begin(feed)
     assert [line["event"] for line in logged] == ["watchers_refused"]
     assert feed.counts.refused == 3

@@ -25,21 +25,18 @@ def test_non_json_value_error_names_type_and_conversion(value, conversion):
 
 
 @pytest.mark.parametrize(
-    ("check", "given", "message", "advice"),
+    ("check", "given", "message"),
     [
-        (value_text, "x" * 200_000, "the value is larger than 131072 bytes", "has 200,002 bytes"),
-        (checked_key, "", "a key has 1 to 512 bytes, this one 0", "can't be empty"),
-        (checked_key, "k" * 513, "a key has 1 to 512 bytes, this one 513", "shorter key"),
-        (lifetime, 0, "a ttl is more than 0 and at most 3,155,760,000 seconds", "or None"),
+        (checked_key, "", "a key must have 1 to 512 bytes, not 0"),
+        (checked_key, "k" * 513, "a key must have 1 to 512 bytes, not 513"),
+        (lifetime, 0, "`ttl` must be more than 0 and at most 3,155,760,000 seconds"),
     ],
-    ids=["large value", "empty key", "long key", "zero ttl"],
+    ids=["empty key", "long key", "zero ttl"],
 )
-def test_error_shared_with_http_keeps_message_and_has_advice_in_note(check, given, message, advice):
+def test_error_names_broken_limit(check, given, message):
     with pytest.raises(EntryFault) as raised:
         check(given)
     assert str(raised.value) == message
-    [note] = raised.value.__notes__
-    assert advice in note
 
 
 @pytest.mark.parametrize(("key", "suggests_str"), [(7, True), (None, False)])

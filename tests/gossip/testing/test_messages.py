@@ -204,7 +204,7 @@ def test_slow_listener_raises_watch_ended(
 async def test_listener_over_limit_raises_watch_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watchers, "WATCHERS", 1)
     async with services.alisten():
-        with pytest.raises(services.WatchRefused, match="as many listeners as it can"):
+        with pytest.raises(services.WatchRefused, match=r"its limit of .* listeners"):
             await asyncio.to_thread(services.ask, "a", 1)
 
 

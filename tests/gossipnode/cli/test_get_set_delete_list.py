@@ -91,7 +91,7 @@ def test_errors_print_one_line_with_specific_exit_code(script: Script, tmp_path:
             2,
             "'localhost' can't be used as a node's URL",
         ),
-        (script("set", "k" * 513, "1", "--parse"), 2, "A key has 1 to 512 bytes, this one 513"),
+        (script("set", "k" * 513, "1", "--parse"), 2, "A key must have 1 to 512 bytes, not 513"),
     ):
         assert (done.code, done.output) == (code, "")
         [error] = done.errors.splitlines()

@@ -171,9 +171,9 @@ def test_offline_node_serves_backup_without_changing_backup_or_cluster(
         assert offline.client.node_id() == node.client.node_id()
         refused = offline.client.request("PUT", "/gossip/data/k", b"1")
         assert refused.status == 503
-        assert "to be read" in refused.json["message"]
+        assert "read-only backup" in refused.json["message"]
         health = offline.client.get("/gossip/health").json["health"]
-        assert health["reasons"] == [f"offline: this is what {backup} holds"]
+        assert health["reasons"] == [f"offline: serving a backup from {backup}"]
         assert other.client.read("backup/k").json["data"] == "now"
         assert node.client.stats()["refutations"] == 0
     finally:

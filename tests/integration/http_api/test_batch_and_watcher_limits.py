@@ -69,7 +69,7 @@ def test_watchers_up_to_limit_receive_write_and_extra_watcher_gets_503(node: Nod
     with watchers(node.port, ["key=config"] * WATCHERS) as streams:
         refused = node.client.get("/gossip/events")
         assert refused.status == 503
-        assert "as many watchers as it can" in refused.json["message"]
+        assert "at its limit of" in refused.json["message"]
         assert "event=watchers_refused" in node.output.read_text()
         assert node.client.request("PUT", "/gossip/data/config", b"4711", **HEADERS).status == 201
         for stream in streams:

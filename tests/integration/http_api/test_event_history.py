@@ -12,5 +12,5 @@ def test_history_survives_restart_and_crash(node: NodeProcess) -> None:
     node.kill()
     node.bring_up()
     started, *before = node.client.get("/gossip/history").json["history"]
-    assert started["detail"] == "the time before, it ended without a stop"
+    assert started["detail"] == "the previous run didn't shut down cleanly"
     assert [record["kind"] for record in before] == ["started", "stopped", "started"]

@@ -255,7 +255,7 @@ LOGGING = {
         for path in ("/gossip/data", "/later"):
             assert web.get(path, headers=BEARER | {"Host": "www.shop.example"}).is_success
             refused = web.get(path, headers={"Host": "192.0.2.1"})
-            assert refused.json()["message"].endswith("name it in ALLOWED_HOSTS")
+            assert refused.json()["message"].endswith("isn't in ALLOWED_HOSTS")
         fault = web.get("/fault").text
         assert "ZeroDivisionError" in fault
         assert TOKEN not in fault

@@ -61,7 +61,7 @@ async def test_standby_with_different_database_than_live_worker_fails(
     if last_start:
         await asyncio.to_thread(begin_epoch, *last_start, alias=alias)
     publish(PUBLISHED)
-    with pytest.raises(ConfigurationError, match="has another database"):
+    with pytest.raises(ConfigurationError, match="uses another database"):
         await asyncio.wait_for(standby.wait_won(), DEADLINE)
 
 
@@ -74,7 +74,7 @@ async def test_standby_with_same_database_takes_over(standby, publish, alias):
 async def test_standby_repeats_check_until_worker_describes_its_database(standby, publish):
     earlier_release = msgspec.msgpack.encode(Address(1))
     publish(None, earlier_release, b"\xc1", RedisUnavailable("down"), PUBLISHED)
-    with pytest.raises(ConfigurationError, match="has another database"):
+    with pytest.raises(ConfigurationError, match="uses another database"):
         await asyncio.wait_for(standby.wait_won(), DEADLINE)
 
 

@@ -24,7 +24,7 @@ def test_prolonged_absence_of_standby_causes_health_warning() -> None:
     lease.now = 9_000
     assert monitor.since is None
     assert monitor.reasons == (
-        "standby: none since 1970-01-01T00:00:02Z, so nobody would take over",
+        "standby: none since 1970-01-01T00:00:02Z, so nothing would take over",
     )
     lease.now, lease.has_standby = 10_000, True
     assert (monitor.since, monitor.reasons) == (10_000, ())

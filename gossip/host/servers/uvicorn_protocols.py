@@ -287,7 +287,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         """Pass a copy of the received bytes to `data_received`, since the buffer is shared."""
         self.data_received(bytes(self._read_into[:nbytes]))
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         """Parse the bytes of the current request, and buffer those of later requests."""
         self.sockets.mark_busy(self.socket)
         self._unread += data

@@ -83,22 +83,19 @@ def _key() -> serializers.CharField:
 class _ExplainedSerializer(serializers.Serializer[Any]):
     success = FalseField()
     message = serializers.CharField()
-    # These fields are optional, because nodes before version 0.10 usually omit them. The reasons
-    # aren't an `enum`, because a generated client would then reject one that is added later.
+    # The reasons aren't an `enum`, because a generated client would reject one that is added later.
     reason = serializers.CharField(
-        required=False,
-        help_text=f"A stable code for the cause. Later releases may add to these: {_REASONS}",
+        help_text=f"A stable code for the cause. Later releases may add to these: {_REASONS}"
     )
     effect = serializers.ChoiceField(
         ERROR_EFFECTS,
-        required=False,
         help_text=(
             "Whether the request changed anything. Treat it as `unknown` if `message` says that"
             " `the write may still happen`"
         ),
     )
     hint = serializers.CharField(
-        required=False, help_text="Advice for people. Its wording can change in any release"
+        help_text="Advice for people. Its wording can change in any release"
     )
 
 

@@ -27,7 +27,7 @@ from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 
 from gossip.api import policies
 from gossip.api.exceptions import NeedsTokens, OriginRefused, OutOfScope
-from gossip.api.scopes import check_unscoped, rights_of
+from gossip.api.scopes import require_unscoped, rights_of
 from gossip.conf import NodeSettings
 from gossip.conf.tokens import UNLIMITED, Right, Rights, tokens_file
 from gossip.core.errors import ConfigurationError
@@ -92,7 +92,7 @@ def authorize(request: HttpRequest, need: AccessLevel, node: NodeSettings) -> Ri
             else _writer_rights(request, node)
         )
     if need in _UNSCOPED:
-        check_unscoped(rights)
+        require_unscoped(rights)
     if need in _REQUIRED_RIGHTS and not any(map(rights.has, _REQUIRED_RIGHTS[need])):
         raise OutOfScope(f"Token '{rights.name}' lacks the right `{_REQUIRED_RIGHTS[need][0]}`")
     return rights

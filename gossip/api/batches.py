@@ -14,6 +14,7 @@ from gossip import services
 from gossip.api import parsers, throttling
 from gossip.core.replica.canonical_json import refuse_repeated_names
 from gossip.services import LIMITS, EntryFault
+from gossip.services.batches import key_in, with_key
 
 MAX_BATCH: Final = LIMITS.batch_bytes
 """The maximum size of a batch request's body, in bytes."""
@@ -41,14 +42,8 @@ class _InvalidTtl(EntryFault):
     hint = parsers.TTL_HINT
 
 
-class _Keyed(msgspec.Struct):
-    key: str
-
-
-_MALFORMED: Final = (msgspec.DecodeError, UnicodeDecodeError)
 _decode_batch = msgspec.json.Decoder(BatchBody).decode
 _decode_write = msgspec.json.Decoder(_Write).decode
-_decode_keyed = msgspec.json.Decoder(_Keyed).decode
 
 
 async def read(request: HttpRequest) -> BatchBody:
@@ -76,10 +71,10 @@ def writes(texts: list[msgspec.Raw]) -> Iterator[services.Write]:
             kept.append(parsed := _decode_write(text))
             version = parsed.if_version
             only_if = None if version is msgspec.UNSET else parsers.at_version(version)
-        except (*_MALFORMED, ParseError) as error:
+        except (msgspec.DecodeError, ParseError) as error:
             problem = f"invalid `writes[{index}]`: {parsers.describe_error(error, _Write)}"
             fault = _InvalidTtl if parsers.is_about_ttl(error) else EntryFault
-            raise fault("batch", problem, _key(text)) from None
+            raise fault("batch", problem, key_in(bytes(text))) from None
         yield services.Write(
             parsed.key,
             parsed.value or msgspec.UNSET,
@@ -95,14 +90,5 @@ def writes(texts: list[msgspec.Raw]) -> Iterator[services.Write]:
             try:
                 refuse_repeated_names(bytes(text), b"")
             except EntryFault as fault:
-                raise EntryFault(
-                    fault.reason, f"{parsed.key[: LIMITS.key]!r}: {fault}", parsed.key
-                ) from None
+                raise with_key(parsed.key, fault) from None
         raise
-
-
-def _key(text: msgspec.Raw) -> str | None:
-    try:
-        return _decode_keyed(text).key
-    except _MALFORMED:
-        return None

@@ -12,7 +12,7 @@ import sys
 import time
 import zlib
 from collections import Counter
-from typing import TYPE_CHECKING, NamedTuple, get_args
+from typing import TYPE_CHECKING, Any, NamedTuple, get_args
 
 from django.conf import settings
 
@@ -23,7 +23,7 @@ from gossip.services.cluster import find_members
 from gossip.utils.stderr import STDERR
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Mapping
 
     from prometheus_client import CollectorRegistry, Metric
 
@@ -47,15 +47,16 @@ _LOADED_AT = time.time()
 
 async def exposition() -> bytes:
     """Return the current metrics of the node and of this process."""
+    # Import `prometheus_client` lazily, so that nodes that are never scraped don't load it.
     from prometheus_client import generate_latest
 
-    return generate_latest(_registry(await _read())) + generate_latest(_process_registry())
+    return generate_latest(await _read()) + generate_latest(_process_registry())
 
 
 class _Snapshot(NamedTuple):
-    """The metrics data that comes from async calls, fetched before the collector runs.
+    """A `prometheus_client` collector for the node's metrics.
 
-    The collector is synchronous, and reads all other values itself.
+    Collectors can't await, so the values that need async calls are fetched in advance.
     """
 
     overview: Overview
@@ -63,6 +64,13 @@ class _Snapshot(NamedTuple):
     connected: list[MemberView]
     vitals: Vitals
     crashes: int | None
+
+    def collect(self) -> Iterator[Metric]:
+        yield from _node_metrics(self.overview, self.silent, self.connected)
+        yield from _counter_metrics(self.overview)
+        yield from _subscription_metrics()
+        yield from _runtime_metrics(self.vitals)
+        yield from _restart_metrics(self.crashes)
 
 
 async def _read() -> _Snapshot:
@@ -81,15 +89,6 @@ async def _recent_crashes() -> int | None:
     return sum(time.time() - each.at / 1000 < _CRASH_WINDOW for each in starts if each.detail)
 
 
-def _registry(snapshot: _Snapshot) -> CollectorRegistry:
-    # Import `prometheus_client` lazily, so that nodes that are never scraped don't load it.
-    from prometheus_client import CollectorRegistry
-
-    registry = CollectorRegistry(auto_describe=False)
-    registry.register(_NodeCollector(snapshot))
-    return registry
-
-
 @functools.cache
 def _process_registry() -> CollectorRegistry:
     from prometheus_client import CollectorRegistry, GCCollector, ProcessCollector
@@ -100,28 +99,6 @@ def _process_registry() -> CollectorRegistry:
     return registry
 
 
-class _NodeCollector:
-    """A `prometheus_client` collector for the node's metrics.
-
-    Collectors can't await, so the values that need async calls are passed in as `snapshot`.
-    """
-
-    def __init__(self, snapshot: _Snapshot) -> None:
-        self._snapshot = snapshot
-
-    def describe(self) -> Iterator[Metric]:
-        """Skip the registry's check for duplicate metric names: there is no other collector."""
-        return iter(())
-
-    def collect(self) -> Iterator[Metric]:
-        overview, silent, connected, vitals, crashes = self._snapshot
-        yield from _node_metrics(overview, silent, connected)
-        yield from _counter_metrics(overview)
-        yield from _subscription_metrics()
-        yield from _runtime_metrics(vitals)
-        yield from _restart_metrics(crashes)
-
-
 def _node_metrics(
     overview: Overview, silent_members: list[MemberView], connected: list[MemberView]
 ) -> Iterator[Metric]:
@@ -129,10 +106,8 @@ def _node_metrics(
 
     info = {"version": __version__, "node_id": overview.me.node_id, "region": overview.me.region}
     yield InfoMetricFamily("gossip_node", "The version, ID and region of this node.", info)
-    members = GaugeMetricFamily("gossip_members", "Other members by status.", labels=["status"])
-    for status, count in (*overview.by_status.items(), ("absent", overview.absent)):
-        members.add_metric([status], count)
-    yield members
+    by_status = {**overview.by_status, "absent": overview.absent}
+    yield _gauge_by("status", "gossip_members", "Other members by status.", by_status)
     silent = GaugeMetricFamily(
         "gossip_member_silent_timestamp_seconds",
         "Unix time at which a suspected or lost member stopped responding.",
@@ -148,31 +123,24 @@ def _node_metrics(
     for labels, seconds in since.items():
         silent.add_metric(labels, seconds)
     yield silent
-    reasons = GaugeMetricFamily(
+    yield _gauge_by(
+        "kind",
         "gossip_health_reason",
         "1 for each kind of problem that the health check currently reports.",
-        labels=["kind"],
+        dict.fromkeys(overview.problems, 1),
     )
-    for kind in sorted(overview.problems):
-        reasons.add_metric([kind], 1)
-    yield reasons
-    linked = GaugeMetricFamily(
+    yield _gauge_by(
+        "proof",
         "gossip_members_linked",
         "Active members connected to this node, by the key that they authenticated with.",
-        labels=["proof"],
+        Counter(view.proof or "none" for view in connected),
     )
-    proofs = Counter(view.proof or "none" for view in connected)
-    for proof, count in sorted(proofs.items()):
-        linked.add_metric([proof], count)
-    yield linked
-    encrypted = GaugeMetricFamily(
+    yield _gauge_by(
+        "encryption",
         "gossip_members_by_encryption",
         "Active members connected to this node, by type of encryption: keys, tls or none.",
-        labels=["encryption"],
+        {kind: sum(view.encryption == kind for view in connected) for kind in get_args(Encryption)},
     )
-    for encryption in get_args(Encryption):
-        encrypted.add_metric([encryption], sum(view.encryption == encryption for view in connected))
-    yield encrypted
     for name, text, value in (
         ("gossip_ready", "1 while the node can serve requests.", services.ready().ready),
         (
@@ -268,34 +236,17 @@ def _counter_metrics(overview: Overview) -> Iterator[Metric]:
 def _subscription_metrics() -> Iterator[Metric]:
     from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 
-    counts = services.watch_counts()
-    yield GaugeMetricFamily(
-        "gossip_watchers",
-        "Watchers, which are clients subscribed to changes of data or members.",
-        counts.watching,
-    )
-    yield CounterMetricFamily(
-        "gossip_watchers_refused",
-        "Watchers rejected because the node had too many.",
-        counts.refused,
-    )
-    yield CounterMetricFamily(
-        "gossip_watchers_dropped", "Watchers disconnected for reading too slowly.", counts.dropped
-    )
-    counts = services.listener_counts()
-    yield GaugeMetricFamily(
-        "gossip_listeners",
-        "Listeners, which are clients subscribed to application messages.",
-        counts.watching,
-    )
-    yield CounterMetricFamily(
-        "gossip_listeners_refused",
-        "Listeners rejected because the node had too many.",
-        counts.refused,
-    )
-    yield CounterMetricFamily(
-        "gossip_listeners_dropped", "Listeners disconnected for reading too slowly.", counts.dropped
-    )
+    for name, subject, counts in (
+        ("watchers", "changes of data or members", services.watch_counts()),
+        ("listeners", "application messages", services.listener_counts()),
+    ):
+        metric, who = f"gossip_{name}", name.capitalize()
+        text = f"{who}, which are clients subscribed to {subject}."
+        yield GaugeMetricFamily(metric, text, counts.watching)
+        text = f"{who} rejected because the node had too many."
+        yield CounterMetricFamily(f"{metric}_refused", text, counts.refused)
+        text = f"{who} disconnected for reading too slowly."
+        yield CounterMetricFamily(f"{metric}_dropped", text, counts.dropped)
 
 
 def _runtime_metrics(vitals: Vitals) -> Iterator[Metric]:
@@ -399,6 +350,16 @@ def _restart_metrics(crashes: int | None) -> Iterator[Metric]:
         server = f"{socket.gethostname()}:{settings.GOSSIP.port}/{command:08x}"
         started.add_metric([server], _LOADED_AT)
     yield started
+
+
+def _gauge_by(label: str, name: str, text: str, values: Mapping[Any, int]) -> Metric:
+    """Return a gauge that has one series for each value of `label`."""
+    from prometheus_client.core import GaugeMetricFamily
+
+    gauge = GaugeMetricFamily(name, text, labels=[label])
+    for key, value in sorted(values.items()):
+        gauge.add_metric([key], value)
+    return gauge
 
 
 def _histogram(name: str, text: str, observed: Distribution) -> Metric:

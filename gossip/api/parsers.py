@@ -281,7 +281,7 @@ def decoded(text: bytes, decode: Callable[[bytes], T], *shapes: type[msgspec.Str
         parsed = decode(text)
         if shapes:
             refuse_repeated_names(text, msgspec.json.encode(parsed))
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+    except msgspec.DecodeError as error:
         other = _InvalidWrite if WriteBody in shapes else ParseError
         parse_error = _InvalidTtl if is_about_ttl(error) else other
         raise parse_error(f"Invalid request body: {describe_error(error, *shapes)}") from None

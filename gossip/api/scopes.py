@@ -53,12 +53,8 @@ def require_readable(rights: Rights, prefix: str) -> None:
         raise OutOfScope(f"Token '{rights.name}' lacks the right `read` for any key{below}")
 
 
-def require_unscoped(request: HttpRequest) -> None:
-    """Raise `OutOfScope` if the client's rights for this request are limited by a scope."""
-    check_unscoped(rights_of(request))
-
-
-def check_unscoped(rights: Rights) -> None:
+def require_unscoped(rights: Rights) -> None:
+    """Raise `OutOfScope` if these rights are limited by a scope."""
     if rights.scope is not None:
         raise OutOfScope(f"Token '{rights.name}' has a scope, but this needs a token without one")
 

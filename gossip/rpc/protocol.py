@@ -1,7 +1,7 @@
 """The RPC protocol between the processes of a node: the methods of `NodeInterface`, called by name.
 
-A method's type annotations determine how its arguments and its result are encoded. All arguments are
-passed by position.
+A method's type annotations determine how its arguments and its result are encoded. All
+arguments are passed by position.
 
 A client opens one connection for all its calls, on which requests and responses are sent in
 groups, and one for all its watchers and listeners. It opens a separate connection for each listing,

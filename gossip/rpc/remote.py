@@ -29,7 +29,7 @@ from gossip.runtime.change_counters import CounterReader
 from gossip.runtime.history import Record
 from gossip.runtime.in_process import STEPS_AT_ONCE
 from gossip.runtime.instruments import Vitals
-from gossip.runtime.interfaces import STEP, Hub, NodeInterface
+from gossip.runtime.interfaces import STEP, NodeInterface
 from gossip.runtime.listeners import Listener, Topics
 from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, Watch
@@ -66,7 +66,7 @@ class RemoteNode:
         self.stored = StoredEntries(alias)
         self._kept_streams = asyncio.Semaphore(KEPT_STREAMS)
         self._turns = asyncio.Semaphore(STEPS_AT_ONCE)
-        self._hub = ForwardingHub(self.client)
+        self.hub = ForwardingHub(self.client)
         self.loop = asyncio.get_running_loop()
         self._watches = RemoteWatches(self.client)
         self._listeners = RemoteListeners(self.client)
@@ -106,7 +106,7 @@ class RemoteNode:
         """Close all connections."""
         # Close the forwarded peer connections first. That can take a second, and requests should
         # keep working meanwhile.
-        await self._hub.close()
+        await self.hub.close()
         if self._asking is not None:
             self._asking.cancel()
         self._watches.close()
@@ -124,10 +124,6 @@ class RemoteNode:
     @property
     def interface(self) -> NodeInterface:
         return self
-
-    @property
-    def hub(self) -> Hub:
-        return self._hub
 
     @property
     def reasons(self) -> tuple[str, ...]:

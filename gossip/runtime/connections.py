@@ -72,68 +72,56 @@ class Outbound:
         self._wire = wire
         self._on_pressure = on_pressure
         self._queue: deque[str | bytes] = deque()
-        self._waiting = 0
+        self.waiting = 0
+        """Queued characters or bytes, including those of the frame that is being sent."""
         self._blocked = False
         self._wake = asyncio.Event()
-        self._closing = False
+        self.closing = False
+        """Whether the connection is closing, so that new frames are dropped."""
         self._close_frame = (CloseCode.GOODBYE, "")
         self._socket_closed = False
         self._drained = False
         self._deadline: asyncio.TimerHandle | None = None
-        self._task = asyncio.create_task(self._run(), name="wire")
-        self._task.add_done_callback(report_failure)
-
-    @property
-    def waiting(self) -> int:
-        """Queued characters or bytes, including those of the frame that is being sent."""
-        return self._waiting
-
-    @property
-    def closing(self) -> bool:
-        """Whether the connection is closing, so that new frames are dropped."""
-        return self._closing
-
-    @property
-    def task(self) -> asyncio.Task[None]:
+        self.task = asyncio.create_task(self._run(), name="wire")
         """The task that sends the frames. It ends when the socket is closed or abandoned."""
-        return self._task
+        self.task.add_done_callback(report_failure)
 
     def send(self, frame: str | bytes) -> None:
         """Queue one frame; drop it if the link is closing."""
-        if self._closing:
+        if self.closing:
             return
         self._queue.append(frame)
-        self._waiting += len(frame)
+        self.waiting += len(frame)
         self._wake.set()
-        if self._waiting > HARD_BOUND:
+        if self.waiting > HARD_BOUND:
             self.close(CloseCode.SLOW_READER, "slow reader")
-        elif self._waiting > HIGH_WATER and not self._blocked:
+        elif self.waiting > HIGH_WATER and not self._blocked:
             self._blocked = True
             self._on_pressure(True)
 
     def close(self, code: int, reason: str) -> None:
         """Flush the queue for at most `SHUTDOWN_TIMEOUT` seconds, and then close the socket."""
-        if self._closing:
+        if self.closing:
             return
-        self._closing = True
+        self.closing = True
         self._close_frame = (code, reason)
         self._wake.set()
         loop = asyncio.get_running_loop()
-        self._deadline = loop.call_later(SHUTDOWN_TIMEOUT, self._task.cancel)
+        self._deadline = loop.call_later(SHUTDOWN_TIMEOUT, self.task.cancel)
 
     def abandon(self) -> None:
         """Drop what is queued, because the socket is closed."""
-        self._closing = self._socket_closed = True
+        self.closing = self._socket_closed = True
         self._queue.clear()
         if not self._drained:
-            self._task.cancel()
+            self.task.cancel()
 
     async def _run(self) -> None:
         try:
             await self._drain()
         finally:
             # This also runs if the close deadline cancels the task because the peer isn't reading.
-            self._closing = self._drained = True
+            self.closing = self._drained = True
             self._queue.clear()
             if self._deadline is not None:
                 self._deadline.cancel()
@@ -141,15 +129,15 @@ class Outbound:
                 await self._wire.close(*self._close_frame)
 
     async def _drain(self) -> None:
-        while not self._closing or self._queue:
+        while not self.closing or self._queue:
             if not self._queue:
                 self._wake.clear()
                 await self._wake.wait()
                 continue
             frame = self._queue.popleft()
             await self._wire.send(frame)
-            self._waiting -= len(frame)
-            if self._blocked and self._waiting < LOW_WATER:
+            self.waiting -= len(frame)
+            if self._blocked and self.waiting < LOW_WATER:
                 self._blocked = False
                 self._on_pressure(False)
 

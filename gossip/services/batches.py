@@ -369,7 +369,7 @@ def _checked_prefix(prefix: str) -> str:
 def _checked_writes(writes: Iterable[Write]) -> list[KeyWrite]:
     checked: dict[str, KeyWrite] = {}
     size = 0
-    for write in _checked_count(writes):
+    for write in checked_count(writes):
         # Don't check the class, because `gossipnode.client.Write` is accepted too.
         if not hasattr(write, "key"):
             raise EntryFault(
@@ -385,7 +385,7 @@ def _checked_writes(writes: Iterable[Write]) -> list[KeyWrite]:
                 raise EntryFault("batch", "a batch may name a key only once")  # noqa: TRY301
             checked[key] = one = _checked_write(write)
         except EntryFault as fault:
-            raise _with_key(key, fault) from None
+            raise with_key(key, fault) from None
         size = _add_size(size, one)
     return list(checked.values())
 
@@ -406,7 +406,7 @@ def _checked_write(write: Write) -> KeyWrite:
 def _checked_entries(entries: Iterable[Entry | bytes | msgspec.Raw]) -> list[Entry]:
     greatest: dict[str, Entry] = {}
     size = 0
-    for given in _checked_count(entries):
+    for given in checked_count(entries):
         # The caller may have constructed the `Entry`, so validate it like a line of an export.
         entry = _decoded(_encoded(given) if isinstance(given, Entry) else bytes(given))
         size = _add_size(size, entry)
@@ -424,23 +424,26 @@ def _decoded(line: bytes) -> Entry:
     try:
         return decode_line(line, LIMITS)
     except EntryFault as fault:
-        raise _with_key(_key(line), EntryFault(fault.reason, f"invalid entry: {fault}")) from None
+        raise with_key(key_in(line), EntryFault(fault.reason, f"invalid entry: {fault}")) from None
 
 
-def _key(line: bytes) -> str | None:
+def key_in(line: bytes) -> str | None:
+    """Return the `key` field of an invalid write or entry, if it can be decoded."""
     try:
         return msgspec.json.decode(line, type=_Keyed).key
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return None
 
 
-def _with_key(key: str | None, fault: EntryFault) -> EntryFault:
+def with_key(key: str | None, fault: EntryFault) -> EntryFault:
+    """Return the error with the key, if known, as an attribute and in the message."""
     if key is None:
         return fault
     return EntryFault(fault.reason, f"{key[: LIMITS.key]!r}: {fault}", key)
 
 
-def _checked_count(items: Iterable[T]) -> Sequence[T]:
+def checked_count(items: Iterable[T]) -> Sequence[T]:
+    """Return the items of a batch, or raise `EntryFault` if there are too many."""
     taken = list(islice(items, LIMITS.batch_keys + 1))
     if len(taken) > LIMITS.batch_keys:
         raise EntryFault("batch-size", f"a batch can have at most {LIMITS.batch_keys:,} keys")

@@ -261,7 +261,7 @@ REASONS = (
         "Some connections are not encrypted",
         "Anyone on the network between this node and the listed members can read and modify their"
         " traffic. This node's other connections are encrypted.",
-        "Upgrade those members and give them the cluster key, or connect to them with TLS.",
+        "Give those members the cluster key, or connect to them with TLS.",
     ),
     Explanation(
         "unreachable",

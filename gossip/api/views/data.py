@@ -43,7 +43,7 @@ from gossip.core.replica.owned_keys import owner_of
 from gossip.core.stats import Overview
 from gossip.core.wire.encoding import encode_entry
 from gossip.formats.export import FIRST_LINE, last_line
-from gossip.services.batches import abatch_counted, amerge_counted
+from gossip.services.batches import abatch_counted, amerge_counted, checked_count
 from gossip.services.writes import adelete_counted, aset_counted
 
 _encode = msgspec.json.Encoder().encode
@@ -138,7 +138,7 @@ class BatchView(NodeView):
             return await _check(request, batch.check)
         copies = None if batch.copies is msgspec.UNSET else batch.copies
         if batch.writes is None:
-            require_unscoped(request)
+            require_unscoped(rights_of(request))
             merged = await _merge(batch.entries or (), copies)
             return acknowledged(merged, newer=merged.result)
         # Stop decoding as soon as the batch exceeds the maximum number of writes, because it will
@@ -212,10 +212,7 @@ async def _set(
 
 async def _check(request: Request, keys: Sequence[str]) -> HttpResponseBase:
     """Respond to a dry run: check the token's scope, and report keys that other nodes own."""
-    if len(keys) > services.LIMITS.batch_keys:
-        most = services.LIMITS.batch_keys
-        raise services.EntryFault("batch-size", f"a batch can have at most {most:,} keys")
-    for key in keys:
+    for key in checked_count(keys):
         require_right(request, "write", services.checked_key(key))
     admission = settings.GOSSIP.admission
     own = f"@{bound_id(bytes.fromhex((await services.aoverview()).me.node_key))}/"

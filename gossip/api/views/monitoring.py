@@ -17,13 +17,17 @@ from gossip.core.health import kind_of
 from gossip.utils.client_identity import Client
 
 
-class AliveView(NodeView):
-    """The liveness probe, `/healthz`."""
+class _ProbeView(NodeView):
+    """A view that needs no token, ignores the query string, and returns no data of the node."""
 
     needs: ClassVar = {"GET": AccessLevel.PROBE}
     checks_query = False
     sends_age = False
     sends_stale = False
+
+
+class AliveView(_ProbeView):
+    """The liveness probe, `/healthz`."""
 
     async def get(self, _request: Request) -> Response:
         """Check whether the process responds."""
@@ -31,13 +35,8 @@ class AliveView(NodeView):
         return Response({"success": True, "alive": True, "status": "ok"})
 
 
-class ReadyView(NodeView):
+class ReadyView(_ProbeView):
     """The readiness probe, `/readyz`."""
-
-    needs: ClassVar = {"GET": AccessLevel.PROBE}
-    checks_query = False
-    sends_age = False
-    sends_stale = False
 
     async def get(self, request: Request) -> HttpResponse:
         """Check whether the node can serve requests."""
@@ -82,13 +81,8 @@ class MetricsView(NodeView):
         return HttpResponse(body, content_type=metrics.CONTENT_TYPE, headers=length)
 
 
-class LinkView(NodeView):
+class LinkView(_ProbeView):
     """Responds with 426 to plain HTTP requests for `/ws`. WebSocket requests never get here."""
-
-    needs: ClassVar = {"GET": AccessLevel.PROBE}
-    checks_query = False
-    sends_age = False
-    sends_stale = False
 
     async def get(self, _request: Request) -> HttpResponse:
         message = (

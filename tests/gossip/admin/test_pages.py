@@ -445,19 +445,20 @@ def test_member_list_is_read_from_database_while_no_node_runs(client):
 @pytest.mark.parametrize(
     ("permission", "allowed"),
     [
-        ("view_peerrow", {"members"}),
-        ("delete_peerrow", {"forget"}),
-        ("view_historyrow", {"history"}),
-        ("view_noderow", {"refused"}),
-        ("view_entryrow", {"aside"}),
+        ("view_peerrow", "peerrow_changelist"),
+        ("delete_peerrow", "forget"),
+        ("view_historyrow", "historyrow_changelist"),
+        ("view_noderow", "noderow_changelist"),
+        ("view_entryrow", "entryrow_changelist"),
     ],
 )
-def test_old_urls_require_same_permissions_as_target_pages(client, fake, permission, allowed):
+def test_each_permission_opens_only_its_own_page(client, fake, permission, allowed):
     client.force_login(clerk := User.objects.create_user("clerk", is_staff=True))
     clerk.user_permissions.add(Permission.objects.get(codename=permission))
-    for name in "members", "forget", "history", "refused", "aside":
+    lists = (f"{model}row_changelist" for model in ("peer", "history", "node", "entry"))
+    for name in "forget", *lists:
         response = client.get(reverse(f"admin:gossip_{name}"), follow=True)
-        assert response.status_code == (200 if name in allowed else 403), name
+        assert response.status_code == (200 if name == allowed else 403), name
 
 
 def test_createsuperuser_hint_avoids_manage_py_in_wheel_installation(monkeypatch, tmp_path):

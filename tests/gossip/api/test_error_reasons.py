@@ -195,7 +195,7 @@ async def test_hint_for_missing_field_does_not_mention_ttl(client):
     ("changes", "headers", "advice"),
     [
         ({"local_http": True}, {"Via": "proxy"}, "directly to localhost"),
-        ({}, {"Origin": "https://other.example"}, "Ask its operator"),
+        ({}, {"Origin": "https://other.example"}, "GOSSIP_CORS_ORIGINS"),
         ({"read_tokens": frozenset({"reader"})}, {"Authorization": "Bearer reader"}, "a token"),
     ],
 )

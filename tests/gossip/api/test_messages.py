@@ -128,7 +128,7 @@ async def test_message_batch_is_sent_in_order_and_may_exceed_single_message_size
         (NEWS | {"topic": "x" * (LIMITS.key + 1)}, 400, "topic"),
         (NEWS | {"value": "x" * LIMITS.value}, 413, "value"),
         (NEWS | {"from": "0xa"}, 400, "`from`"),
-        (NEWS | {"to": ""}, 400, "addressee"),
+        (NEWS | {"to": ""}, 400, "`to` must be"),
         (NEWS | {"to": "0xnobody"}, 404, "0xnobody"),
         (NEWS | {"to": "0xnobody", "wait": 1}, 404, "0xnobody"),
         (NEWS | {"topic": "_reply/1", "wait": 1}, 400, "for replies"),

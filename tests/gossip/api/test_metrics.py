@@ -85,7 +85,7 @@ async def test_metrics_report_data_size_quota_completeness_and_damaged_keys(
     fake.set_overview(state_bytes=700, max_state_bytes=1_000, complete=False, damaged=2)
     found = await samples(client)
     names = ("state_bytes", "max_state_bytes", "complete", "damaged_keys")
-    assert [found[f"gossip_{name}", ""] for name in names] == [700, 1_000, 0, 2, 0]
+    assert [found[f"gossip_{name}", ""] for name in names] == [700, 1_000, 0, 2]
     stats = (await client.get("/gossip/stats")).json()["stats"]
     assert (stats["stateBytes"], stats["maxStateBytes"]) == (700, 1_000)
 

@@ -59,7 +59,7 @@ async def test_form_accepts_ttl_and_if_version(client: httpx.AsyncClient) -> Non
     [
         ("", 400, "`key`"),
         ("key=a", 400, "`value`"),
-        ("key=&value=1", 400, "A key has"),
+        ("key=&value=1", 400, "A key must have"),
         ("key=a&value[b]=1", 400, "send JSON"),
         ("key=a&value=1&value=2", 400, "send JSON"),
         ("key=a&value=1" + "&b" * 50_000, 400, "send JSON"),

@@ -55,7 +55,7 @@ async def test_unconfirmed_watches_count_towards_limit(client):
     starting = [asyncio.create_task(client.watch()) for _ in range(2)]
     await until(lambda: len(client.subscribed) == 2)
     client.answer = STARTED
-    with pytest.raises(WatchRefused, match="as many watchers"):
+    with pytest.raises(WatchRefused, match="its limit of 2 watchers"):
         await client.watch()
     for receive in client.subscribed:
         receive(STARTED)

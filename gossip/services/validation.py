@@ -8,7 +8,6 @@ from collections.abc import Iterable
 from collections.abc import Set as AbstractSet
 from datetime import date, time, timedelta
 from decimal import Decimal
-from enum import Enum
 from numbers import Real
 from typing import Any, SupportsIndex, TypeVar, cast
 from uuid import UUID
@@ -98,18 +97,6 @@ def checked_string(argument: str, given: object, reason: str = "") -> str:
             f"`{argument}` must be a string, not {type(given).__name__}. {advice}",
         )
     return plain_string(given)
-
-
-def coerced_string(argument: str, given: object, reason: str = "") -> str:
-    """Like `checked_string`, but also convert a lazy string, a `UUID` or an enum of strings.
-
-    Use this only for arguments that have accepted those types in an earlier release.
-    """
-    if isinstance(given, Enum):
-        given = given.value
-    if isinstance(given, Promise | UUID):
-        given = str(given)
-    return checked_string(argument, given, reason)
 
 
 def checked_iterable(keys: Iterable[T]) -> Iterable[T]:

@@ -22,7 +22,7 @@ EARLIER_RELEASES = {
 """One commit for each format of stored data, by version, from the oldest to the newest."""
 NEWEST_RELEASE = list(EARLIER_RELEASES)[-1]
 """The only earlier release that must be able to share a cluster with the current code."""
-_COMMITS = EARLIER_RELEASES | {"0.2.0": "d9bb923b", "0.9.0": "01b7541b"}
+_COMMITS = EARLIER_RELEASES | {"0.9.0": "01b7541b"}
 
 
 def checkout(directory: Path, version: str) -> Path:

@@ -124,7 +124,7 @@ def last_seen_at(view: MemberView) -> int:
 
 
 def version_order(view: MemberView) -> tuple[list[int], str, str]:
-    """Return a key that sorts members by version, so that 0.9.0 comes before 0.10.0.
+    """Return a key that sorts members by version, so that 1.9.0 comes before 1.10.0.
 
     A peer can announce any text as its version, and a legacy node has only a protocol version.
     """

@@ -116,7 +116,7 @@ def decode_state(response: Fetched, limits: Limits) -> LegacySnapshot:
         found, data = _StateResponse(_State()), None
     state, entries = found.state, bytes(data or found.state.data)
     if not fields.is_text(state.node_id, limits.node_id) or not entries.startswith(b"{"):
-        raise ResponseFault("plain-state", "the answer is not the state of a node")
+        raise ResponseFault("plain-state", "the response isn't a node's data")
     count = fields.count(state.version) or 0
     return LegacySnapshot(state.node_id, count, map(entry_of, elements(entries)))
 
@@ -138,7 +138,7 @@ def decode_own_record(response: Fetched, limits: Limits) -> PeerRecord | None:
         peers = msgspec.json.decode(body, type=_PeersResponse).peers
         return peer_record(peers[0], peers[0].node_id, limits) if peers else None
     except (EnvelopeFault, *MALFORMED):
-        raise ResponseFault("plain-peers", "the answer is not the list of a node") from None
+        raise ResponseFault("plain-peers", "the response isn't a list of peers") from None
 
 
 class _Peer(msgspec.Struct):

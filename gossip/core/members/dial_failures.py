@@ -27,9 +27,9 @@ CLOSE_REASONS: Final = {
     None: "the connection broke before a join",
     CloseCode.SILENT: "it accepts connections, but does not join",
     CloseCode.OWN_ID: "it has this node's id",
-    CloseCode.TOO_MANY: "it has too many connections, or our proof came too late",
+    CloseCode.TOO_MANY: "it has too many connections, or this node authenticated too late",
     CloseCode.NOT_ADMITTED: "it does not let this node in; its log says why",
-    CloseCode.ELSEWHERE: "another node answers there, and is dialed at its own address",
+    CloseCode.ELSEWHERE: "the node there has a different public URL",
     1013: "it is not ready",
     4013: "it is not ready",
 }

@@ -35,8 +35,8 @@ def checked_name(name: object) -> str:
     if not (isinstance(name, str) and _NAME.fullmatch(name)):
         raise EntryFault(
             "tag",
-            "the name of a tag has 1 to 64 ASCII letters, digits, '_', '.' or '-',"
-            " and does not begin with '.' or '-'",
+            "a tag's name must consist of 1 to 64 ASCII letters, digits, '_', '.' or '-',"
+            " and must not begin with '.' or '-'",
         )
     return name
 
@@ -92,7 +92,7 @@ class OwnTags:
         """Raise `WriteRefused` if this tag change isn't allowed. None means removing the tag."""
         if value is None:
             if name in self._settings and name not in self._runtime_tags:
-                raise WriteRefused("setting", f"the tag '{name}' is from GOSSIP_TAGS, and lasts")
+                raise WriteRefused("setting", f"the tag '{name}' is set in GOSSIP_TAGS")
             return
         tags = {**self._context.me.tags, name: value}
         # Reserve space for each configured tag even while it is overridden, because its value
@@ -162,4 +162,4 @@ def _too_large(me: PeerRecord, tags: dict[str, str]) -> str | None:
     room = min(MAX_JSON_BYTES, max(0, _LIMITS.record - len(to_json(largest)) + size))
     if size <= room:
         return None
-    return f"the tags of this node may take {room:,} bytes as JSON, and these would take {size:,}"
+    return f"the tags would take {size:,} bytes as JSON, but this node's limit is {room:,}"

@@ -115,9 +115,9 @@ class CopyRequests:
         """
         wanted = self._require_all() if event.copies == "all" else self._require_count(event.copies)
         copied = (*written, *self._unchanged(event, written))
-        weight, most = _weight(copied), self._context.config.limits.copies_bytes
-        if self._bytes + weight > most:
-            raise WriteRefused("overloaded", f"more than {most} bytes would wait for copies")
+        weight = _weight(copied)
+        if self._bytes + weight > self._context.config.limits.copies_bytes:
+            raise WriteRefused("overloaded", "too much data is waiting for peers to confirm it")
         self._bytes += weight
         self._committing[event.request] = _PendingWrite(
             request=event.request, results=results, copied=copied, wanted=wanted

@@ -21,6 +21,7 @@ from collections.abc import Iterable
 
 import msgspec
 
+from gossip.core.client_rules import QUOTA_TOO_SMALL
 from gossip.core.context import Context
 from gossip.core.effects import Commit, Reply
 from gossip.core.errors import WriteRefused
@@ -208,9 +209,9 @@ class LocalWrites:
         if self._context.stopping:
             raise WriteRefused("stopping", "the node is stopping")
         if self._clocks.is_skewed():
-            raise WriteRefused("clock", "this node's clock is off from most of its peers")
+            raise WriteRefused("clock", "this node's clock differs too much from its peers' clocks")
         if self._pending_entries + count > self._context.config.limits.pending_writes:
-            raise WriteRefused("overloaded", "too many writes wait for the journal")
+            raise WriteRefused("overloaded", "too many writes are waiting to be saved")
 
     def _latest(self, key: str) -> Entry | None:
         """Return the entry that the key will have once all pending writes are committed."""
@@ -254,9 +255,9 @@ class LocalWrites:
         if reason := self._replica.why_key_may_exist(key):
             raise WriteRefused(reason, uncertainty_message(reason, key), key)
         if self._replica.quota.has_shortfall:
-            raise WriteRefused("behind", "this node lacks entries of peers that did not fit", key)
+            raise WriteRefused("behind", QUOTA_TOO_SMALL, key)
         if not self._context.phase.caught_up:
-            raise WriteRefused("behind", "this node may lack the state of its cluster", key)
+            raise WriteRefused("behind", "this node hasn't caught up with its cluster", key)
         if not only_if.holds(held, wall):
             why = "has a value" if only_if in _NEW_ONLY else "does not have the expected version"
             raise WriteRefused("condition", f"{key!r} {why}", key)

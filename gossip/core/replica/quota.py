@@ -119,16 +119,16 @@ class Quota:
         if growth <= 0:
             return
         if self._values + pending + growth > self.limit:
-            advice = "delete keys"
+            advice = "Delete keys"
         elif self._state.size + pending + growth > self.limit * _WITH_TOMBSTONES:
             hours = self._context.config.tombstone_grace / 3600
-            advice = f"wait until the deletes are {hours:.3g} h old (GOSSIP_TOMBSTONE_GRACE)"
+            advice = f"Wait until earlier deletes are {hours:.3g} h old (GOSSIP_TOMBSTONE_GRACE)"
         else:
             return
         raise WriteRefused(
             "quota",
-            f"the state would grow beyond GOSSIP_MAX_STATE_BYTES ({self.limit} bytes):"
-            f" {self._usage_text()}; {advice}, or raise the setting on all nodes",
+            f"the data would exceed GOSSIP_MAX_STATE_BYTES ({self.limit:,} bytes). {advice}, or"
+            " raise that setting on all nodes.",
             key,
         )
 
@@ -159,13 +159,6 @@ class Quota:
             f" {_FOR_MISSING_KEYS:.0%} of GOSSIP_MAX_STATE_BYTES ({self.limit} bytes). Raise that"
             f" setting on all nodes, or wait until earlier deletes are {hours:.3g} h old"
             " (GOSSIP_TOMBSTONE_GRACE)"
-        )
-
-    def _usage_text(self) -> str:
-        state = self._state
-        return (
-            f"{state.live} keys take {self._values} bytes, and"
-            f" {len(state) - state.live} remembered deletes {state.tombstone_size}"
         )
 
     def try_admit(self, entry: Entry, growth: int) -> bool:

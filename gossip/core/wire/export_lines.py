@@ -47,7 +47,7 @@ def decode_members(text: bytes) -> dict[str, msgspec.Raw]:
     try:
         members = _decode_members(text)
     except MALFORMED as error:
-        raise EntryFault("entry", f"it is no valid JSON object: {error}") from None
+        raise EntryFault("entry", f"it isn't a valid JSON object: {error}") from None
     refuse_repeated_names(text, msgspec.json.encode(members))
     return members
 

@@ -23,7 +23,7 @@ def test_write_to_all_members_after_member_list_reset_waits_for_every_connection
     subject.wait(2.0)
     _, effects = subject.begin_batch(KeyWrite("k", b"1"), copies="all")
     assert bool(commits(effects)) == all_connected
-    assert all("new name or id" in reply.detail for reply in replies(effects))
+    assert all("name or ID has changed" in reply.detail for reply in replies(effects))
 
 
 @pytest.mark.parametrize("lists_differ", [False, True])

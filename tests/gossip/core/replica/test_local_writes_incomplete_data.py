@@ -38,7 +38,7 @@ def damaged():
     ("node", "reason", "detail"),
     [
         (searching, "behind", "still catching up"),
-        (provisional, "behind", "may lack the state of its cluster"),
+        (provisional, "behind", "hasn't caught up with its cluster"),
         (over_quota, "behind", "entries of peers that did not fit"),
         (damaged, "damaged", "row of 'k' is damaged"),
     ],

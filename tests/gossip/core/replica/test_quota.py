@@ -29,7 +29,7 @@ def filled(context: Context, values: int, tombstones: int = 0) -> Quota:
     return quota
 
 
-@pytest.mark.parametrize(("tombstones", "advice"), [(100, "delete keys"), (900, "wait until")])
+@pytest.mark.parametrize(("tombstones", "advice"), [(100, "Delete keys"), (900, "Wait until")])
 def test_pending_writes_count_against_quota(context: Context, tombstones: int, advice: str) -> None:
     quota = filled(context, min(900, 1400 - tombstones), tombstones)
     quota.check_write("k", 1, pending=99)

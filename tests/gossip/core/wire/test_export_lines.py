@@ -15,8 +15,8 @@ from gossip.core.wire.export_lines import MAX_UNKNOWN_FIELDS, check_names, decod
         (b'{"key":"k","version":1}', "neither `value` nor `deleted`"),
         (b'{"key":"k","version":1,"deleted":false}', "neither `value` nor `deleted`"),
         (b'{"key":"k","version":1,"valeu":1}', "`valeu` is no field of an entry"),
-        (b'{"key":"k"', "no valid JSON object"),
-        (b"[]", "no valid JSON object"),
+        (b'{"key":"k"', "isn't a valid JSON object"),
+        (b"[]", "isn't a valid JSON object"),
     ],
 )
 def test_invalid_line_raises_error_with_cause(line, message):

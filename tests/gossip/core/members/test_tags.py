@@ -184,7 +184,7 @@ def test_tag_size_limit_is_lower_on_node_behind_nat() -> None:
 
 
 def test_configured_tags_too_large_for_record_raise_configuration_error() -> None:
-    with pytest.raises(ConfigurationError, match="GOSSIP_TAGS: the tags of this node may take"):
+    with pytest.raises(ConfigurationError, match="GOSSIP_TAGS: the tags would take"):
         Subject(tags={"a": "x" * ROOM}, **LARGE)
 
 

@@ -39,7 +39,7 @@ def damaged():
     [
         (searching, "behind", "still catching up"),
         (provisional, "behind", "hasn't caught up with its cluster"),
-        (over_quota, "behind", "entries of peers that did not fit"),
+        (over_quota, "behind", "didn't fit into its storage quota"),
         (damaged, "damaged", "row of 'k' is damaged"),
     ],
 )

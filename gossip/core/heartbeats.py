@@ -16,7 +16,7 @@ from gossip.core.context import Context, next_due
 from gossip.core.links import Link
 from gossip.core.members.member_table import MemberTable
 from gossip.core.wire.encoding import framed
-from gossip.core.wire.messages import Heartbeat, Ping
+from gossip.core.wire.messages import Ping
 
 _MAX_SLOTS = 10
 """The maximum number of time slots into which the heartbeat interval is divided.
@@ -31,7 +31,7 @@ interval therefore has fewer slots.
 
 
 class Heartbeats:
-    """Sends heartbeats to all peers, and counts those received from non-legacy peers."""
+    """Sends heartbeats to all peers, and pings the peers that send theirs less often."""
 
     def __init__(
         self, context: Context, table: MemberTable, send_to_legacy: Callable[[], None]
@@ -96,10 +96,6 @@ class Heartbeats:
             if member is not None and member.record.heartbeat > context.me.heartbeat:
                 link.heartbeat_pending = True
                 context.send([link], framed(Ping()))
-
-    def on_heartbeat(self, link: Link, heartbeat: Heartbeat) -> None:
-        """Count a heartbeat from a non-legacy peer, and record the time on the peer's clock."""
-        self._table.beat(link, heartbeat.timestamp)
 
     def on_ack(self, link: Link) -> None:
         """Count an ack as the peer's heartbeat, if we sent a ping along with our own heartbeat."""

@@ -14,8 +14,8 @@ from collections.abc import Callable
 import msgspec
 from msgspec.structs import replace
 
-from gossip.core.effects import Commit
-from gossip.core.events import RequestId, Restored
+from gossip.core.effects import Commit, StoreSyncStatus
+from gossip.core.events import CommitFailed, Committed, Event, Restored, SyncStatusStored
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW, SyncStatus
@@ -23,6 +23,7 @@ from gossip.core.replica.tombstone_hashes import record_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.scheduler import Scheduler
 
+_FAILURE = "the disk is failing"
 _RETRY_DELAY = 0.5
 """Seconds between retries of a commit whose fsync failed."""
 
@@ -89,38 +90,32 @@ class Disk(msgspec.Struct):
         return stored is not None and not entry.supersedes(stored)
 
 
-Committed = Callable[[tuple[RequestId, ...]], None]
-Failed = Callable[[tuple[RequestId, ...], str], None]
-
-
 class SimJournal:
-    """The journal of one process. It stops calling its callbacks when the process ends."""
+    """The journal of one process. It reports results as events, until the process ends."""
 
     def __init__(
         self,
         disk: Disk,
         scheduler: Scheduler,
         conditions: Conditions,
-        done: Committed,
-        failed: Failed,
+        report: Callable[[Event], None],
     ) -> None:
         self._disk = disk
         self._scheduler = scheduler
         self._conditions = conditions
-        self._done = done
-        self._failed = failed
+        self._report = report
         self._waiting: list[Commit] = []
         self._writing: list[Commit] = []
         self._behind_entries: dict[str, Entry] = {}
         self._behind_forgotten: dict[str, Entry] = {}
         self._behind_peers: dict[str, PeerRecord | None] = {}
-        self._behind_sync_status: tuple[SyncStatus, Callable[[SyncStatus], None]] | None = None
+        self._behind_sync_status: SyncStatus | None = None
         self._behind_due = False
         self._in_doubt = False
         self._open = True
 
     def commit(self, effect: Commit) -> None:
-        """Make a local write durable; `done` or `failed` is called with its request."""
+        """Make a local write durable, and report `Committed` or `CommitFailed`."""
         self._waiting.append(effect)
         if not self._writing:
             self._begin()
@@ -143,14 +138,12 @@ class SimJournal:
         self._behind_peers[node_id] = peer
         self._schedule_behind()
 
-    def store_sync_status(
-        self, sync_status: SyncStatus, stored: Callable[[SyncStatus], None]
-    ) -> None:
-        """Schedule storing the sync status after the buffered entries, and then calling `stored`.
+    def store_sync_status(self, effect: StoreSyncStatus) -> None:
+        """Store the sync status after the buffered entries, and then report `SyncStatusStored`.
 
-        If this is called again before the write, only the later status and callback are used.
+        If this is called again before the write, only the later status is stored.
         """
-        self._behind_sync_status = sync_status, stored
+        self._behind_sync_status = effect.sync_status
         self._schedule_behind()
 
     def crash(self, rng: random.Random) -> None:
@@ -177,15 +170,15 @@ class SimJournal:
             self._scheduler.after(_RETRY_DELAY, self._synced)
             later, self._waiting = self._waiting, []
             if later:
-                self._failed(tuple(effect.request for effect in later), "the disk is failing")
+                self._report(CommitFailed(tuple(effect.request for effect in later), _FAILURE))
             return
         group, self._writing = self._writing, []
         requests = tuple(effect.request for effect in group)
         if self._disk.failing:
-            self._failed(requests, "the disk is failing")
+            self._report(CommitFailed(requests, _FAILURE))
         else:
             self._apply(group)
-            self._done(requests)
+            self._report(Committed(requests))
         # A callback may already have started the next commit, so check `_writing` again.
         if self._waiting and not self._writing:
             self._begin()
@@ -228,9 +221,6 @@ class SimJournal:
                 self._disk.peers[node_id] = peer
         self._behind_peers.clear()
         if self._behind_sync_status is not None:
-            (self._disk.sync_status, stored), self._behind_sync_status = (
-                self._behind_sync_status,
-                None,
-            )
+            self._disk.sync_status, self._behind_sync_status = self._behind_sync_status, None
             if self._open:
-                stored(self._disk.sync_status)
+                self._report(SyncStatusStored(self._disk.sync_status))

@@ -9,18 +9,19 @@ from msgspec.structs import replace
 from gossip.core.config import Config
 from gossip.core.events import Copies, Instant, KeyWrite, RequestId, Started
 from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
+from gossip.core.node import Node
 from gossip.core.replica.conditions import Condition
 from gossip.sim import history
 from gossip.sim.disk import Disk
 from gossip.sim.history import FaultKind, InjectedFault
-from gossip.sim.process import Machine, Process
+from gossip.sim.process import Process
 from gossip.sim.services import Services
 from gossip.sim.world import World
 
 EPOCH = 1_800_000_000_000
 """The Unix time, in milliseconds, at which every simulation begins."""
 
-MakeNode = Callable[[Config, random.Random], Machine]
+MakeNode = Callable[[Config, random.Random], Node]
 
 
 class Host:
@@ -49,7 +50,7 @@ class Host:
         return self.process is not None and self.process.alive and not self.process.stopping
 
     @property
-    def node(self) -> Machine:
+    def node(self) -> Node:
         """The node of the most recent process. Raises `RuntimeError` if none was ever started."""
         if self.process is None:
             raise RuntimeError(f"The host {self.name} was never started. Call start() first.")

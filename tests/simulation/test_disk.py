@@ -4,8 +4,8 @@ import random
 
 import pytest
 
-from gossip.core.effects import Commit
-from gossip.core.events import RequestId
+from gossip.core.effects import Commit, StoreSyncStatus
+from gossip.core.events import CommitFailed, Committed, RequestId, SyncStatusStored
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW, SyncStatus
@@ -22,13 +22,23 @@ class Bench:
         self.disk = Disk()
         self.done: list[tuple[int, ...]] = []
         self.failed: list[tuple[int, ...]] = []
+        self.statuses: list[tuple[SyncStatus, list[str]]] = []
+        """Each sync status that was reported as stored, with the keys on disk at that time."""
         self.journal = SimJournal(
             self.disk,
             self.scheduler,
             Conditions(fsync=0.001, write_behind=0.25),
-            self.done.append,
-            lambda requests, _: self.failed.append(requests),
+            self._record,
         )
+
+    def _record(self, event) -> None:
+        match event:
+            case Committed(requests):
+                self.done.append(requests)
+            case CommitFailed(requests):
+                self.failed.append(requests)
+            case SyncStatusStored(sync_status):
+                self.statuses.append((sync_status, list(self.disk.entries)))
 
     def commit(self, request: int, version: int = 1) -> None:
         entry = Entry(f"key {request}", version, b"1")
@@ -118,30 +128,27 @@ def test_the_disk_keeps_the_entry_with_the_later_version() -> None:
     assert not disk.holds(Entry("key", 3, b"3"))
 
 
-def test_sync_status_callback_runs_after_earlier_entries_are_stored() -> None:
+def test_sync_status_is_reported_after_earlier_entries_are_stored() -> None:
     bench, sync_status = Bench(), SyncStatus(floor=7)
-    reported: list[tuple[SyncStatus, list[str]]] = []
     bench.journal.store_entry(Entry("learned", 1, b"1"))
-    bench.journal.store_sync_status(
-        sync_status, lambda stored: reported.append((stored, list(bench.disk.entries)))
-    )
+    bench.journal.store_sync_status(StoreSyncStatus(sync_status))
     assert bench.disk.sync_status == NEW
     bench.run(1)
-    assert reported == [(sync_status, ["learned"])]
+    assert bench.statuses == [(sync_status, ["learned"])]
     assert bench.disk.sync_status == sync_status
 
 
 def test_only_latest_sync_status_is_stored_after_disk_recovers() -> None:
     bench = Bench()
-    reported: list[SyncStatus] = []
     bench.disk.failing = True
     for floor in (1, 2):
-        bench.journal.store_sync_status(SyncStatus(floor=floor), reported.append)
+        bench.journal.store_sync_status(StoreSyncStatus(SyncStatus(floor=floor)))
         bench.run(1)
-    assert reported == []
+    assert bench.statuses == []
     bench.disk.failing = False
     bench.run(1)
-    assert reported == [bench.disk.sync_status] == [SyncStatus(floor=2)]
+    assert bench.statuses == [(SyncStatus(floor=2), [])]
+    assert bench.disk.sync_status == SyncStatus(floor=2)
 
 
 def test_commit_with_failed_fsync_is_retried_and_later_commits_fail() -> None:

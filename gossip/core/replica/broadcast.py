@@ -17,7 +17,6 @@ packet loss they delay the slowest writes far more.
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
-from itertools import islice
 from math import inf
 
 import msgspec
@@ -32,6 +31,7 @@ from gossip.core.members.slow_links import send_announced
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.pacing import Pacer
 from gossip.core.replica.state import StateMap
+from gossip.core.replica.steps import first_step
 from gossip.core.wire.encoding import encode_entry, framed, rows
 from gossip.core.wire.messages import Entries, Exchange
 
@@ -367,14 +367,7 @@ class Broadcaster:
 
     def page(self, entries: Iterator[Entry], most: int, room: int = PAGE) -> list[bytes]:
         """Encode up to `most` entries from the iterator, stopping once they fill `room` bytes."""
-        page: list[bytes] = []
-        for entry in islice(entries, most):
-            text = encode_entry(entry)
-            page.append(text)
-            room -= len(text) + 1
-            if room <= 0:
-                break
-        return page
+        return first_step(map(encode_entry, entries), most, room, lambda text: len(text) + 1)
 
     def send_exchange(self, link: Link, exchange: Exchange) -> None:
         """Send a peer a control message, labelled with the set's name (`data` or `members`)."""

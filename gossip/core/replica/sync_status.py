@@ -24,9 +24,7 @@ class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):
     """When the node last found or started a cluster, as Unix time in milliseconds, or None if it
     never has."""
     withheld: tuple[str, ...] = ()
-    """The keys that release 0.3.0 withheld from its peers. They are logged and cleared at
-    startup.
-    """
+    """Unused."""
     inherited: int | None = None
     """How many bytes of data the node had when upgraded from a release with no storage quota.
 

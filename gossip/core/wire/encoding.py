@@ -15,15 +15,6 @@ from gossip.core.wire.addresses import node_js_takes
 from gossip.core.wire.fields import WireEntry, WireJoin, WireRecord, to_json
 from gossip.core.wire.messages import Exchange, Greeting, Roots
 
-_LEGACY_FIELDS = (
-    "public_key",
-    "api_endpoint",
-    "gossip_endpoint",
-    "region",
-    "capabilities",
-    "version",
-)
-
 
 class Encoder:
     """Encodes the frame types that legacy nodes also use, and gives each frame a unique ID.
@@ -178,9 +169,13 @@ def encode_entry(entry: Entry) -> bytes:
 
 def _description(record: PeerRecord) -> dict[str, Any]:
     """Return the fields of a record that legacy nodes understand, except for the node ID."""
-    fields = {name: getattr(record, name) for name in _LEGACY_FIELDS}
-    return fields | {
-        name: _legacy_safe(fields[name]) for name in ("api_endpoint", "gossip_endpoint")
+    return {
+        "public_key": record.public_key,
+        "api_endpoint": _legacy_safe(record.api_endpoint),
+        "gossip_endpoint": _legacy_safe(record.gossip_endpoint),
+        "region": record.region,
+        "capabilities": record.capabilities,
+        "version": record.version,
     }
 
 

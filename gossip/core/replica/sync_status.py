@@ -23,8 +23,6 @@ class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):
     contact: int | None = None
     """When the node last found or started a cluster, as Unix time in milliseconds, or None if it
     never has."""
-    withheld: tuple[str, ...] = ()
-    """Unused."""
     inherited: int | None = None
     """How many bytes of data the node had when upgraded from a release with no storage quota.
 

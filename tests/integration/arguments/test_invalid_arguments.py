@@ -140,7 +140,7 @@ async def test_non_boolean_internal_flag_does_not_block_later_subscribers(node):
 
 
 @pytest.mark.parametrize(
-    "given", [{"kinds": "data_set"}, {"kinds": ["typo"]}, {"after": 7}], ids=str
+    "given", [{"kinds": "data_set"}, {"kinds": ["data_set", "typo"]}, {"after": 7}], ids=str
 )
 async def test_watch_rejects_invalid_filter(node, given):
     with pytest.raises(EntryFault, match=next(iter(given))):
@@ -150,17 +150,6 @@ async def test_watch_rejects_invalid_filter(node, given):
 def test_listen_does_not_treat_zero_as_empty_prefix(node):
     with pytest.raises(EntryFault, match="must be a string"):
         services.listen(0)
-
-
-async def test_watch_warns_about_unknown_kind_and_reports_known_one(node):
-    async def first_change():
-        async with services.watch(kinds=["data_set", "data_expired"]) as changes:
-            await services.aset("k", 1)
-            return await anext(aiter(changes))
-
-    with pytest.warns(RuntimeWarning, match="data_expired") as caught:
-        assert (await first_change()).subject == "k"
-    assert caught[0].filename == __file__
 
 
 @pytest.mark.parametrize(

@@ -195,11 +195,11 @@ def test_rungossip_with_postgresql_stays_web_process(node, database):
     assert_stays_web_process(node.rungossip(**database), "PostgreSQL")
 
 
-@pytest.mark.parametrize("ours", ["unused", "unused after release 0.10", "copied", "outdated"])
+@pytest.mark.parametrize("ours", ["unused", "unused, with no record", "copied", "outdated"])
 def test_rungossip_does_not_replace_worker_that_had_other_data(node, tmp_path, ours):
     other = tmp_path / "other"
     node.run_once()
-    if ours == "unused after release 0.10":
+    if ours == "unused, with no record":
         node.redis.call("DEL", "{gossip}:store")
     if ours in {"copied", "outdated"}:
         shutil.copytree(node.data_dir, other)

@@ -114,7 +114,7 @@ prove-crash: venv-dev ## Test crash recovery by killing nodes at random times
 prove-replacement: venv-dev ## Test a rolling replacement of five real nodes with 100,000 keys during writes
 	@$(CLEAN) $(BIN)/python -m tests.long.replacement.prove_replacement $(ARGS)
 
-prove-upgrade: venv-dev ## Test rolling upgrades of up to 80 real nodes from older releases during writes
+prove-upgrade: venv-dev ## Test rolling upgrades of up to 80 real nodes from the last release during writes
 	@$(CLEAN) $(BIN)/python -m tests.compatibility.interop.prove_upgrade $(ARGS)
 
 prove-detector: venv-dev ## Check that hours of packet loss don't cause a live member to be removed

@@ -17,7 +17,7 @@ from gossip.core.wire import addresses
 
 OURSELVES: Final = "this node itself answers there"
 """The cause for a URL that leads back to this node."""
-UNPROVEN: Final = "it proved nothing that this node accepts"
+UNPROVEN: Final = "this node rejected it"
 """The cause for a URL at which this node rejected the peer."""
 REDIRECTED: Final = "it redirects to its GOSSIP_PUBLIC_URL"
 """The start of the cause for a URL that redirected us to an address that doesn't work."""
@@ -28,7 +28,7 @@ CLOSE_REASONS: Final = {
     CloseCode.SILENT: "it accepts connections, but does not join",
     CloseCode.OWN_ID: "it has this node's id",
     CloseCode.TOO_MANY: "it has too many connections, or this node authenticated too late",
-    CloseCode.NOT_ADMITTED: "it does not let this node in; its log says why",
+    CloseCode.NOT_ADMITTED: "it rejected this node, and its log says why",
     CloseCode.ELSEWHERE: "the node there has a different public URL",
     1013: "it is not ready",
     4013: "it is not ready",

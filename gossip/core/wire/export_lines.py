@@ -60,5 +60,5 @@ def check_names(names: Collection[str], *, strict: bool = False) -> None:
     others = [name for name in names if name not in _KNOWN]
     for count, name in enumerate(others):
         if strict or count == MAX_UNKNOWN_FIELDS or closest_match(name, FIELDS):
-            problem = f"`{name[:40]}` is no field of an entry{suggestion(name, FIELDS)}"
+            problem = f"`{name[:40]}` isn't a field of an entry{suggestion(name, FIELDS)}"
             raise EntryFault("entry", problem)

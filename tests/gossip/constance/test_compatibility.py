@@ -1,4 +1,4 @@
-"""Compares the constance backend with constance's database backend and with release 0.9.0."""
+"""Compares the constance backend with constance's database backend and with release 0.7.0."""
 
 import pytest
 
@@ -54,8 +54,8 @@ def test_generated_operations_give_same_results_as_database_backend(site):
     ("old_step", "new_step"), [(WRITE, READ), (READ, WRITE)], ids=["old", "new"]
 )
 def test_values_written_by_one_release_are_read_by_other(site, tmp_path, old_step, new_step):
-    # Release 0.9.0 escapes every non-ASCII character in a setting.
-    old = earlier_releases.checkout(tmp_path / "old", "0.9.0")
+    # Release 0.7.0 escapes every non-ASCII character in a setting.
+    old = earlier_releases.checkout(tmp_path / "old", "0.7.0")
     for step in WRITE, READ:
         prefix = "" if step is new_step else f"import sys; sys.path.insert(0, {str(old)!r})"
         code, output = site.python("-c", prefix + GENERATE + step)

@@ -104,7 +104,7 @@ def test_many_entries_are_exported_in_batches(alias: str) -> None:
         (lambda lines: [*lines[:2], b"\n", b"-", *lines[2:]], "line 4: "),
         (
             lambda lines: [lines[0], b'{"key":"a","valeu":1,"version":9}', *lines[1:]],
-            "line 2: `valeu` is no field of an entry",
+            "line 2: `valeu` isn't a field of an entry",
         ),
         (
             lambda lines: [lines[0], b'{"key":"x","value":1,"version":%d}' % (LATEST + 1)],

@@ -22,12 +22,11 @@ EARLIER_RELEASES = {
 """One commit for each format of stored data, by version, from the oldest to the newest."""
 NEWEST_RELEASE = list(EARLIER_RELEASES)[-1]
 """The only earlier release that must be able to share a cluster with the current code."""
-_COMMITS = EARLIER_RELEASES | {"0.9.0": "01b7541b"}
 
 
 def checkout(directory: Path, version: str) -> Path:
     """Extract the code of a version in `EARLIER_RELEASES` into a new directory."""
-    revision = _COMMITS[version]
+    revision = EARLIER_RELEASES[version]
     git = [system.program("git"), "-C", str(ROOT)]
     known = run_command([*git, "cat-file", "-e", revision], status=None)
     system.needs(f"the commit {revision} of the git history", known.returncode == 0)

@@ -82,4 +82,4 @@ def test_dialer_logs_that_bootstrap_peer_failed_authentication() -> None:
     assert rejection.startswith(
         "Rejected x.example:3001 because it has no cluster key. Set GOSSIP_CLUSTER_KEYS_FILE there"
     )
-    assert "(it proved nothing that this node accepts)" in failure
+    assert "(this node rejected it)" in failure

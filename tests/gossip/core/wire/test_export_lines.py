@@ -14,7 +14,7 @@ from gossip.core.wire.export_lines import MAX_UNKNOWN_FIELDS, check_names, decod
         (b'{"key":5,"version":1,"value":1}', "`key` must be a text of 1 to 512 bytes"),
         (b'{"key":"k","version":1}', "neither `value` nor `deleted`"),
         (b'{"key":"k","version":1,"deleted":false}', "neither `value` nor `deleted`"),
-        (b'{"key":"k","version":1,"valeu":1}', "`valeu` is no field of an entry"),
+        (b'{"key":"k","version":1,"valeu":1}', "`valeu` isn't a field of an entry"),
         (b'{"key":"k"', "isn't a valid JSON object"),
         (b"[]", "isn't a valid JSON object"),
     ],

@@ -63,13 +63,13 @@ def embed(application: "A") -> "A":
     if not apps.is_installed("gossip"):
         raise ImproperlyConfigured('The "gossip" app is not installed. Add it to INSTALLED_APPS.')
 
-    from gossip.host import wsgi
+    from gossip.host.entry import wsgi
 
     if wsgi.is_wsgi(application):
         wsgi.check_data_dir()
         return application
 
-    from gossip.host import embedded
+    from gossip.host.entry import embedded
 
     return embedded.embed(application)  # type: ignore[arg-type, return-value]
 
@@ -104,7 +104,7 @@ def start_signals(**_: object) -> None:
             def post_worker_init(worker):
                 gossip.start_signals()
     """
-    from gossip.host import wsgi
+    from gossip.host.entry import wsgi
 
     wsgi.start_signals()
 

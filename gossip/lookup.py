@@ -149,7 +149,7 @@ class Lookup(registry.Fallback):
         data_dir.warn_of_surprises(settings.GOSSIP)
         if not _may_be_laptop():
             return None
-        from gossip.host import development
+        from gossip.host.entry import development
 
         development.refuse_if_forked()
         return None if self._development_store() is None else development.start()

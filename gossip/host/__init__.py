@@ -5,6 +5,7 @@ Start with `runner`, which describes the steps of startup and shutdown.
 | module | content |
 |---|---|
 | `runner` | start-up and shutdown, under every server |
+| `entry` | the entry points of servers and programs, which call `runner` |
 | `builder` | builds the engine from the core, the store and the transport |
 | `status_messages` | the startup lines, the `ready` event, and health problems on a terminal |
 | `preparation` | migrates the tables and checks the databases before the engine is built |
@@ -15,13 +16,9 @@ Start with `runner`, which describes the steps of startup and shutdown.
 | `same_node` | checks that the elected process belongs to the same node as this process |
 | `connect` | connects the other processes to the elected process, through `gossip.rpc` |
 | `redis` | what a node with Redis needs, and the cached snapshot of the cluster |
-| `application` | the ASGI application of a standalone node |
-| `embedded`, `wsgi` | `gossip.embed` for the ASGI or WSGI application of a host project |
-| `development` | starts a node automatically at the first write during development |
 | `django_project` | adds the node's settings and database to a Django project |
 | `site_settings` | builds the settings of a site's node |
 | `checkout` | finds mistakes in the settings of the standalone project |
-| `daphne_command` | runs a node in the `daphne` command |
 | `servers` | the limits that a node adds to uvicorn and Daphne |
 | `launch` | the role of this process, its command, and the address that it listens on |
 | `process` | stop signals, forced exit, garbage collection and file descriptors |

@@ -45,7 +45,7 @@ class Role(Enum):
     WORKER = auto()
     """`rungossip --no-web`, which has no port."""
     DEVELOPMENT = auto()
-    """A process in which a write has started a node. See `gossip.host.development`.
+    """A process in which a write has started a node. See `gossip.host.entry.development`.
 
     The node has no port and no peers, and stops when a server or `rungossip` wants to run it.
     """

@@ -17,7 +17,8 @@ from django.conf import settings
 from django.urls import URLPattern
 
 import gossip.utils.posix  # noqa: F401  (exits with an explanation on Windows)
-from gossip.host import daphne_command, presence
+from gossip.host import presence
+from gossip.host.entry import daphne_command
 from gossip.host.launch import launch
 from gossip.runtime import logs
 from gossip.utils.asgi import Application
@@ -39,7 +40,7 @@ def setup() -> None:
 
 def get_asgi_application(websocket_urlpatterns: Sequence[URLPattern]) -> Application:
     """Return the application that runs the node and serves the project. Call `setup` first."""
-    from gossip.host.application import NodeApplication
+    from gossip.host.entry.application import NodeApplication
     from gossip.host.static_files import StaticFiles
     from gossip.project.prefix import Prefixed
     from gossip.project.routers import http_router, websocket_router

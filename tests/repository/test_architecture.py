@@ -187,7 +187,7 @@ def test_each_layer_imports_only_from_lower_layers(path: Path) -> None:
 
 def test_modules_have_no_import_cycles() -> None:
     graph = import_graph()
-    assert "gossip.host.wsgi" in graph["gossip"], "imports within functions count"
+    assert "gossip.host.entry.wsgi" in graph["gossip"], "imports within functions count"
     assert cycle(graph) == []
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from gossip.api.handler import ApiHandler
-from gossip.host.application import NodeApplication
+from gossip.host.entry.application import NodeApplication
 from gossip.utils.asgi import Message, Scope
 from tests.gossip.api.event_clients import parse
 from tests.support.fakes.api_fixtures import Configure

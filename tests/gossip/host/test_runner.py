@@ -19,7 +19,7 @@ from gossip.conf.admission_files import member_line
 from gossip.core.errors import ConfigurationError, WriteRefused
 from gossip.host import connect
 from gossip.host import runner as running_nodes
-from gossip.host.embedded import EmbeddedApplication
+from gossip.host.entry.embedded import EmbeddedApplication
 from gossip.host.launch import Role
 from gossip.host.runner import NodeFailed, Runner
 from gossip.models import NodeRow
@@ -301,7 +301,7 @@ async def test_daphne_shutdown_aborts_startup_of_embedded_node(
 ) -> None:
     loading, ending = stall_loading(monkeypatch), asyncio.Event()
     monkeypatch.setattr("django.conf.settings.GOSSIP", settings)
-    monkeypatch.setattr("gossip.host.embedded.START_TIMEOUT", 2 * DEADLINE)
+    monkeypatch.setattr("gossip.host.entry.embedded.START_TIMEOUT", 2 * DEADLINE)
     living = asyncio.create_task(EmbeddedApplication(get_asgi_application()).run_until(ending))
     await asyncio.wait_for(loading.wait(), DEADLINE)
     ending.set()
@@ -362,7 +362,7 @@ async def test_site_serves_requests_after_node_startup_times_out(
         served.append(scope["type"])
 
     monkeypatch.setattr("django.conf.settings.GOSSIP", settings)
-    monkeypatch.setattr("gossip.host.embedded.START_TIMEOUT", 1.0)
+    monkeypatch.setattr("gossip.host.entry.embedded.START_TIMEOUT", 1.0)
     guest = EmbeddedApplication(site)
     living = asyncio.create_task(guest.run_until(ending))
     await asyncio.wait_for(loading.wait(), DEADLINE)

@@ -12,8 +12,8 @@ SECONDS = 100.0
 TIMEOUTS = {
     "gossip.conf.backends": ["SERVER_TIMEOUT"],
     "gossip.dashboard.views": ["HISTORY_TIMEOUT"],
-    "gossip.host.development": ["START_TIMEOUT"],
-    "gossip.host.embedded": ["START_TIMEOUT"],
+    "gossip.host.entry.development": ["START_TIMEOUT"],
+    "gossip.host.entry.embedded": ["START_TIMEOUT"],
     "gossip.host.redis.client": ["CALL_TIMEOUT"],
     "gossip.host.runner": ["STOP_TIMEOUT"],
     "gossip.rpc.client": ["CONNECT_TIMEOUT", "RESPONSE_TIMEOUT"],

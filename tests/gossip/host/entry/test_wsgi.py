@@ -16,7 +16,7 @@ from django.contrib.staticfiles.handlers import ASGIStaticFilesHandler, StaticFi
 from django.core.handlers.asgi import ASGIHandler
 from django.core.handlers.wsgi import WSGIHandler
 
-from gossip.host import wsgi
+from gossip.host.entry import wsgi
 from gossip.signals import entry_changed
 from tests.support.child_process import BackgroundProcess, checkout_environment, run_python
 from tests.support.clients.node_client import Client
@@ -31,7 +31,7 @@ WORKERS = [
     "--worker-class sync",
     "--threads 4 --preload",
 ]
-SETTINGS = "tests.gossip.host.wsgi_site.settings"
+SETTINGS = "tests.gossip.host.entry.wsgi_site.settings"
 Page = dict[str, Any]
 WSGI = """
 from django.core.wsgi import get_wsgi_application
@@ -216,7 +216,7 @@ from django.dispatch import Signal
 celery = sys.modules["celery.signals"] = types.SimpleNamespace(task_prerun=Signal())
 django.setup()
 from gossip import services
-from tests.gossip.host.wsgi_site.shop import heard
+from tests.gossip.host.entry.wsgi_site.shop import heard
 
 for _ in range(2):
     celery.task_prerun.send(None, task_id="1")

@@ -15,8 +15,9 @@ from django.apps import apps
 from django.conf import settings
 
 from gossip.core.errors import GossipError, StartRefused
-from gossip.host import daphne_command, process
-from gossip.host.application import log_warnings
+from gossip.host import process
+from gossip.host.entry import daphne_command
+from gossip.host.entry.application import log_warnings
 from gossip.host.launch import Role, launch
 from gossip.host.runner import Runner
 from gossip.routing import websocket_application

@@ -6,8 +6,8 @@ from pathlib import Path
 BASE_DIR = Path.cwd()
 SECRET_KEY, ALLOWED_HOSTS, STATIC_URL = "of a test", ["*"], "/static/"
 ROOT_URLCONF, ASGI_APPLICATION = (
-    "tests.gossip.host.site.urls",
-    "tests.gossip.host.site.asgi.application",
+    "tests.gossip.host.entry.site.urls",
+    "tests.gossip.host.entry.site.asgi.application",
 )
 INSTALLED_APPS = ["daphne", *(["gossip"] if os.environ.get("WITH_NODE") else [])]
 DATA_UPLOAD_MAX_MEMORY_SIZE = None

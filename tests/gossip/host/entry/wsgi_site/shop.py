@@ -14,7 +14,7 @@ from django.urls import path
 
 from gossip import services
 from gossip.background import run_in_background
-from gossip.host import wsgi
+from gossip.host.entry import wsgi
 from gossip.signals import entry_changed, message_received, messages_missed
 
 heard = []
@@ -54,7 +54,7 @@ def write_last():
 
 
 class Shop(AppConfig):
-    name = "tests.gossip.host.wsgi_site"
+    name = "tests.gossip.host.entry.wsgi_site"
 
     def ready(self):
         # Use a long timeout by default, so that signal startup doesn't time out on a busy machine.

@@ -14,7 +14,7 @@ from structlog.testing import capture_logs
 from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import connect
 
-from gossip.host import embedded
+from gossip.host.entry import embedded
 from gossip.runtime import registry
 from gossip.utils.process_detection import is_tested
 from tests.support.child_process import ROOT, BackgroundProcess, checkout_environment
@@ -25,7 +25,7 @@ from tests.support.nodes.cluster import with_key
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
-APPLICATION = "tests.gossip.host.site.asgi:application"
+APPLICATION = "tests.gossip.host.entry.site.asgi:application"
 SERVERS = {
     "daphne": f"daphne -p {{port}} --websocket-max-message-size 2000 {APPLICATION}",
     "runserver": "django runserver --noreload {port}",
@@ -71,7 +71,7 @@ def observe(server: str, directory: Path, peer: NodeProcess | None) -> dict[str,
     directory.mkdir()
     port = free_port()
     env = {
-        "DJANGO_SETTINGS_MODULE": "tests.gossip.host.site.settings",
+        "DJANGO_SETTINGS_MODULE": "tests.gossip.host.entry.site.settings",
         "PUBLIC_URL": "/static",
         "PORT": str(port),
     }
@@ -121,13 +121,13 @@ def test_event_stream_ends_on_sigterm_even_if_asgi_scope_has_no_server_address(
     """`test_server_reloads_and_crashes.py` covers the servers whose listening socket is found."""
     port = free_port()
     env = {
-        "DJANGO_SETTINGS_MODULE": "tests.gossip.host.site.settings",
+        "DJANGO_SETTINGS_MODULE": "tests.gossip.host.entry.site.settings",
         "WITH_NODE": "1",
         "PORT": str(port),
         "GOSSIP_DRAIN_TIME": drain_time,
         "GOSSIP_READ_ACCESS": "open",
     }
-    typed = f"-m uvicorn --port {port} tests.gossip.host.site.asgi:without_address"
+    typed = f"-m uvicorn --port {port} tests.gossip.host.entry.site.asgi:without_address"
     with serve(typed, env, tmp_path) as process:
         eventually(lambda: answer(port, "/"))
         with opened(port, get(b"/cluster/gossip/events", b"Connection: close")) as sock:
@@ -241,7 +241,7 @@ def test_warning_about_missing_lifespan_is_logged_once_if_lifespan_is_disabled(
 ) -> None:
     port = free_port()
     env = {
-        "DJANGO_SETTINGS_MODULE": "tests.gossip.host.site.settings",
+        "DJANGO_SETTINGS_MODULE": "tests.gossip.host.entry.site.settings",
         "WITH_NODE": "1",
         "PORT": str(port),
     }

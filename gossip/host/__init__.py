@@ -9,11 +9,7 @@ Start with `runner`, which describes the steps of startup and shutdown.
 | `builder` | builds the engine from the core, the store and the transport |
 | `status_messages` | the startup lines, the `ready` event, and health problems on a terminal |
 | `preparation` | migrates the tables and checks the databases before the engine is built |
-| `duties` | chooses whether this process may run the engine |
-| `presence` | shows which processes of a node with Redis are running or starting |
-| `departure` | decides when a stopping worker ends the engine, and whether it sends `leave` |
 | `election` | elects the process that runs the engine |
-| `same_node` | checks that the elected process belongs to the same node as this process |
 | `connect` | connects the other processes to the elected process, through `gossip.rpc` |
 | `redis` | what a node with Redis needs, and the cached snapshot of the cluster |
 | `django_project` | adds the node's settings and database to a Django project |

@@ -83,9 +83,9 @@ async def connect(settings: NodeSettings, *, foreign: bool = False) -> RemoteNod
 
 async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: str) -> RemoteNode:
     # Imported here, so that nodes without Redis don't need the Redis client library.
+    from gossip.host.election.lease import is_vacant, worker_address
     from gossip.host.redis import announcements
     from gossip.host.redis.client import RedisUnavailable, open_redis
-    from gossip.host.redis.lease import is_vacant, worker_address
 
     last: Address | None = None
 

@@ -21,7 +21,7 @@ On a stop signal, a standalone node stops before its server does, so that peers 
 message. An embedded node stops after the site's last request, and reconnects to a peer to send
 `leave`.
 
-`gossip.host.duties` decides which of these processes take part in the election. Outside
+`gossip.host.election.duties` decides which of these processes take part in the election. Outside
 development, shells, commands and WSGI processes don't use a `Runner`, and are always clients (see
 `gossip.host.connect`).
 
@@ -62,14 +62,15 @@ from gossip.conf import NodeSettings, data_dir
 from gossip.conf.dotenv import unread_dotenv
 from gossip.conf.tokens import tokens_file
 from gossip.core.errors import ConfigurationError, GossipError, StartRefused, Unavailable
-from gossip.host import connect, cut_off, duties, presence, process, status_messages
+from gossip.host import connect, cut_off, process, status_messages
 from gossip.host.builder import EngineBuilder
-from gossip.host.departure import Departure
-from gossip.host.duties import Duty
-from gossip.host.election import Election, by_lock
+from gossip.host.election import duties, presence
+from gossip.host.election.departure import Departure
+from gossip.host.election.duties import Duty
+from gossip.host.election.election import Election, by_lock
+from gossip.host.election.same_node import PortServed, warn_of_two_nodes
 from gossip.host.launch import Role
 from gossip.host.preparation import prepare_tables
-from gossip.host.same_node import PortServed, warn_of_two_nodes
 from gossip.layer import publisher
 from gossip.rpc import draining, protocol, settings_check
 from gossip.rpc.remote import RemoteNode
@@ -83,7 +84,7 @@ from gossip.utils.log import get_logger
 from gossip.utils.stderr import unblocked
 
 if TYPE_CHECKING:
-    from gossip.host.redis.vacancy import Vacancy
+    from gossip.host.election.vacancy import Vacancy
 
 STOP_TIMEOUT: Final = 4.5
 """Seconds allowed for stopping the node, once draining and the project's jobs have ended.
@@ -296,8 +297,8 @@ class Runner:
         if self._role is not Role.SERVER or settings.embedded or settings.redis_url is None:
             return None
         # Imported here, because nodes without Redis don't need its client.
+        from gossip.host.election.vacancy import Vacancy
         from gossip.host.redis.client import open_redis
-        from gossip.host.redis.vacancy import Vacancy
 
         redis = await held.enter_async_context(open_redis(settings.redis_url))
         return Vacancy(settings, redis, own_redis=self._redis is not None)
@@ -482,7 +483,7 @@ def _election_of(settings: NodeSettings, role: Role) -> AbstractAsyncContextMana
     if settings.redis_url is None:
         return by_lock(settings, role)
     # Imported here, because nodes without Redis don't need its client or its channel layer.
-    from gossip.host.redis.lease_election import by_lease
+    from gossip.host.election.lease_election import by_lease
 
     return by_lease(settings, settings.redis_url, web=role.has_port)
 

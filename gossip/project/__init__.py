@@ -17,7 +17,7 @@ from django.conf import settings
 from django.urls import URLPattern
 
 import gossip.utils.posix  # noqa: F401  (exits with an explanation on Windows)
-from gossip.host import presence
+from gossip.host.election import presence
 from gossip.host.entry import daphne_command
 from gossip.host.launch import launch
 from gossip.runtime import logs

@@ -8,7 +8,7 @@ Start with `remote`, which the other processes use in place of the engine, and t
 
 Calls use WebSockets, because a Channels layer may lose messages. A process connects either to a
 Unix socket in the data directory, or to the address that the worker publishes with its lease in
-Redis (see `gossip.host.redis.addresses`).
+Redis (see `gossip.host.election.addresses`).
 
 | module | content |
 |---|---|

@@ -18,7 +18,7 @@ from django.db import connections
 
 from gossip.conf import NodeSettings
 from gossip.core.errors import GossipError, Unavailable
-from gossip.host.election import POLL_INTERVAL
+from gossip.host.election.election import POLL_INTERVAL
 from gossip.host.launch import Role
 from gossip.host.runner import STOP_TIMEOUT, Runner
 from gossip.runtime import registry

@@ -15,7 +15,7 @@ from typing import Final
 
 from gossip.conf import NodeSettings, data_dir
 from gossip.core.errors import Unavailable
-from gossip.host.same_node import one_node_advice
+from gossip.host.election.same_node import one_node_advice
 from gossip.rpc.client import WrongWorker
 from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.remote import RemoteNode

@@ -17,7 +17,7 @@ from uvicorn.protocols.utils import ClientDisconnected
 
 from gossip.conf import NodeSettings
 from gossip.core.errors import ConfigurationError, GossipError
-from gossip.host import presence
+from gossip.host.election import presence
 from gossip.host.process import BACKLOG, MAX_SOCKETS, accepted_sockets
 from gossip.host.servers.uvicorn_protocols import (
     CLOSE_TIMEOUT,

@@ -16,10 +16,10 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Final, Protocol
 
 from gossip.conf import NodeSettings, data_dir
-from gossip.host import presence
+from gossip.host.election import presence
+from gossip.host.election.same_node import check_same_node
 from gossip.host.launch import Role
 from gossip.host.redis import snapshot_cache
-from gossip.host.same_node import check_same_node
 from gossip.rpc.server import RpcServer, serve_locally
 from gossip.runtime.engine import Engine
 from gossip.stores.lock import NO_PORT, DirectoryTaken, EngineLock

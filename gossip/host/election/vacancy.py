@@ -18,11 +18,11 @@ from gossip.conf import NodeSettings
 from gossip.conf.redis_url import parse_redis_url
 from gossip.core.errors import ConfigurationError
 from gossip.core.wire.addresses import names_loopback
-from gossip.host import connect, presence
-from gossip.host.election import POLL_INTERVAL, Election
-from gossip.host.redis import lease
+from gossip.host import connect
+from gossip.host.election import lease, presence
+from gossip.host.election.election import POLL_INTERVAL, Election
+from gossip.host.election.grace import Grace
 from gossip.host.redis.client import RedisUnavailable
-from gossip.host.redis.grace import Grace
 from gossip.host.redis.outage import RedisOutage
 from gossip.rpc.server import Store
 from gossip.runtime.tasks import in_thread

@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import Final
 
 from gossip.core.stats import MemberView
-from gossip.host.election import Election
+from gossip.host.election.election import Election
 from gossip.host.launch import Role
 from gossip.runtime.engine import Engine
 

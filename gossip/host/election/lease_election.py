@@ -23,13 +23,13 @@ from redis.asyncio import Redis
 from gossip.conf import NodeSettings, data_dir
 from gossip.core.errors import ConfigurationError
 from gossip.core.health import Problem
-from gossip.host.election import POLL_INTERVAL, Election
+from gossip.host.election.addresses import worker_hosts
+from gossip.host.election.election import POLL_INTERVAL, Election
+from gossip.host.election.lease import Lease, worker_address
+from gossip.host.election.lease_guard import LeaseGuard
 from gossip.host.redis import announcements, snapshot_cache, store_check
-from gossip.host.redis.addresses import worker_hosts
 from gossip.host.redis.backends import open_layer
 from gossip.host.redis.client import RedisUnavailable, RedisUnfit, open_redis
-from gossip.host.redis.lease import Lease, worker_address
-from gossip.host.redis.lease_guard import LeaseGuard
 from gossip.host.redis.outage import RedisOutage
 from gossip.host.redis.store_check import Match
 from gossip.rpc.database_reads import StoredEntries

@@ -11,9 +11,9 @@ from structlog.testing import capture_logs
 
 from gossip.conf import load
 from gossip.core.errors import ConfigurationError
-from gossip.host import connect, presence
-from gossip.host.redis import vacancy
-from gossip.host.redis.vacancy import Vacancy
+from gossip.host import connect
+from gossip.host.election import presence, vacancy
+from gossip.host.election.vacancy import Vacancy
 from gossip.rpc.server import Store
 from gossip.stores.loading import begin_epoch
 from gossip.stores.location import database_name

@@ -6,9 +6,9 @@ import pytest
 from structlog.testing import capture_logs
 
 from gossip.conf import load
-from gossip.host import presence
+from gossip.host.election import presence
+from gossip.host.election.vacancy import Vacancy
 from gossip.host.redis.client import open_redis
-from gossip.host.redis.vacancy import Vacancy
 from tests.support.network.ports import free_port
 from tests.support.waiting import until
 

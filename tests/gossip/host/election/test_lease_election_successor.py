@@ -6,8 +6,8 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from gossip.conf import load
-from gossip.host.redis import lease_election
-from gossip.host.redis.lease_election import LeaseElection
+from gossip.host.election import lease_election
+from gossip.host.election.lease_election import LeaseElection
 from gossip.rpc.server import RpcServer
 from tests.support.fakes.fake_node import FakeNode
 

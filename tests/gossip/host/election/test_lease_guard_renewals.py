@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from gossip.host.redis.lease_guard import RENEWALS_PER_TERM, LeaseGuard
+from gossip.host.election.lease_guard import RENEWALS_PER_TERM, LeaseGuard
 from gossip.runtime.interfaces import TakenOver
 from gossip.runtime.tasks import cancel
 from tests.support.fakes.loop_clock import advance_clock

@@ -1,4 +1,4 @@
-from gossip.host.redis.lease_election import StandbyMonitor
+from gossip.host.election.lease_election import StandbyMonitor
 
 
 class Standby:

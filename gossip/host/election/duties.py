@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 
 from gossip.conf import NodeSettings
 from gossip.core.errors import ConfigurationError
+from gossip.host.election.same_node import PortServed
 from gossip.host.launch import Role
-from gossip.host.same_node import PortServed
 
 if TYPE_CHECKING:
-    from gossip.host.redis.vacancy import Vacancy
+    from gossip.host.election.vacancy import Vacancy
 
 
 class Duty(Enum):

@@ -4,7 +4,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from gossip.conf import load
-from gossip.host.election import by_lock
+from gossip.host.election.election import by_lock
 from gossip.host.launch import Role
 from gossip.stores.lock import DirectoryTaken
 

@@ -15,8 +15,8 @@ import msgspec
 from redis.asyncio import Redis
 
 from gossip.core.errors import ConfigurationError
+from gossip.host.election.grace import Grace
 from gossip.host.redis.client import RedisUnavailable, RedisUnfit, Script, redis_timeout
-from gossip.host.redis.grace import Grace
 
 _MISSING, _RELEASED = -2, -1
 """The results of Redis's `PTTL` for a missing key, and for a key without an expiry time."""

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from gossip.conf import load
-from gossip.host.redis.addresses import worker_hosts
+from gossip.host.election.addresses import worker_hosts
 
 
 class Debian(socket.socket):
@@ -30,5 +30,5 @@ class Debian(socket.socket):
 def test_worker_announces_address_reachable_by_web_processes(
     redis: str, variables: dict[str, str], hosts: tuple[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("gossip.host.redis.addresses.socket", Debian)
+    monkeypatch.setattr("gossip.host.election.addresses.socket", Debian)
     assert worker_hosts(load({"GOSSIP_REDIS_URL": redis} | variables, Path())) == hosts

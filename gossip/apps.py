@@ -11,7 +11,7 @@ import gossip.utils.integrity  # Fails if another package has replaced this one.
 import gossip.utils.posix  # Exits with an explanation on Windows.
 from gossip import checks
 from gossip.host import django_project
-from gossip.lookup import Lookup
+from gossip.host.lookup import Lookup
 from gossip.runtime import registry
 
 

@@ -16,8 +16,8 @@ from hypothesis import HealthCheck, settings
 from pytest_django import DjangoDbBlocker
 from redis.asyncio import Redis
 
+from gossip.host.lookup import Lookup
 from gossip.host.redis.client import open_redis
-from gossip.lookup import Lookup
 from gossip.runtime import registry, timers
 from tests.support import system
 from tests.support.marks import is_quick_by_default

@@ -562,7 +562,7 @@ class NodeSettings:
 
     @property
     def allows_development(self) -> bool:
-        """Whether `DEBUG` may put this node into development mode (see `gossip.lookup`).
+        """Whether `DEBUG` may put this node into development mode (see `gossip.host.lookup`).
 
         The node must be installed in the user's own Django project. It must also appear to run
         alone: without bootstrap peers, Redis or `GOSSIP_FOUND_AFTER=never`.

@@ -11,6 +11,7 @@ Start with `runner`, which describes the steps of startup and shutdown.
 | `preparation` | migrates the tables and checks the databases before the engine is built |
 | `election` | elects the process that runs the engine |
 | `connect` | connects the other processes to the elected process, through `gossip.rpc` |
+| `lookup` | finds a node for `gossip.services` in a process that runs none |
 | `redis` | what a node with Redis needs, and the cached snapshot of the cluster |
 | `django_project` | adds the node's settings and database to a Django project |
 | `site_settings` | builds the settings of a site's node |

@@ -2,7 +2,7 @@
 
 A process with a `Runner`, such as an ASGI web process, connects in its event loop. Any other, such
 as a shell or a command, connects in a thread when `gossip.services` first needs the connection.
-`gossip.lookup` decides whether to use that connection, or to read the node's database instead.
+`gossip.host.lookup` decides whether to use that connection, or to read the node's database instead.
 """
 
 import asyncio

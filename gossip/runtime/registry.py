@@ -3,7 +3,7 @@
 An engine registers itself here while it is running. If another process (the worker) runs the node,
 an ASGI server process registers its connection to that worker. A process that has registered
 nothing, such as a background job or a shell, asks its `Fallback` instead. The fallback for Django
-projects is in `gossip.lookup`.
+projects is in `gossip.host.lookup`.
 """
 
 import asyncio

@@ -1,6 +1,6 @@
 """Detects how this process runs: in tests, under gevent or uWSGI, or while Django loads.
 
-Django has no API for this. `gossip.lookup` uses the results to decide how to reach the node.
+Django has no API for this. `gossip.host.lookup` uses the results to decide how to reach the node.
 """
 
 import inspect

@@ -45,12 +45,11 @@ MAY_IMPORT: dict[str, set[str]] = {
     # The composition root (`host`), which assembles a node, and the layers that start it.
     "host": {
         *("admin", "background", "conf", "core", "routing", "rpc", "runtime", "stores"),
-        *("layer", "signals", "templatetags", "transport", "utils"),
+        *("layer", "signals", "templatetags", "testing", "transport", "utils"),
     },
     "project": {"admin", "api", "core", "host", "routing", "runtime", "utils"},
     "checks": {"cache", "conf", "host", "stores", "utils"},
-    "lookup": {"conf", "core", "host", "rpc", "runtime", "stores", "testing", "utils"},
-    "apps": {"checks", "host", "lookup", "runtime", "utils"},
+    "apps": {"checks", "host", "runtime", "utils"},
     "management": {
         *("api", "conf", "core", "formats", "host", "runtime", "services", "sim", "stores"),
         "utils",

@@ -15,7 +15,7 @@ from typing import Any, Final, NoReturn
 
 from gossip.core.limits import Limits
 from gossip.rpc.server import SOCKET
-from gossip.runtime.watchers import WATCHERS
+from gossip.runtime.streams.watchers import WATCHERS
 from gossip.utils.asgi import Scope
 from gossip.utils.log import get_logger
 from gossip.utils.open_streams import STREAMS

@@ -45,10 +45,10 @@ from gossip.core.health import Mark
 from gossip.core.replica.entries import Entry
 from gossip.runtime.change_counters import Location
 from gossip.runtime.interfaces import NodeInterface
-from gossip.runtime.listeners import Gap, Message, Topics
 from gossip.runtime.message_queue import SendRefused
+from gossip.runtime.streams.listeners import Gap, Message, Topics
+from gossip.runtime.streams.watch import Change, ChangeFilter, WatchEnded, WatchRefused
 from gossip.runtime.tasks import Tasks
-from gossip.runtime.watch import Change, ChangeFilter, WatchEnded, WatchRefused
 
 CALLS: Final = "/calls"
 STREAM: Final = "/stream"

@@ -30,10 +30,10 @@ from gossip.runtime.history import Record
 from gossip.runtime.in_process import STEPS_AT_ONCE
 from gossip.runtime.instruments import Vitals
 from gossip.runtime.interfaces import STEP, NodeInterface
-from gossip.runtime.listeners import Listener, Topics
+from gossip.runtime.streams.listeners import Listener, Topics
+from gossip.runtime.streams.watch import ChangeFilter, Watch
+from gossip.runtime.streams.watchers import WatchCounts
 from gossip.runtime.timers import instant
-from gossip.runtime.watch import ChangeFilter, Watch
-from gossip.runtime.watchers import WatchCounts
 from gossip.runtime.write_queue import Written
 
 BLOCKING_TIMEOUT = 1.0

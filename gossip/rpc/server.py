@@ -28,9 +28,9 @@ from gossip.rpc.protocol import SendBuffer
 from gossip.rpc.shared_streams import Sender
 from gossip.runtime.change_counters import ChangeCounters, Location
 from gossip.runtime.interfaces import Hub, NodeInterface
-from gossip.runtime.listeners import Gap, Message, Topics
+from gossip.runtime.streams.listeners import Gap, Message, Topics
+from gossip.runtime.streams.watch import Change, ChangeFilter
 from gossip.runtime.tasks import Tasks
-from gossip.runtime.watch import Change, ChangeFilter
 from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT
 from gossip.transport.client import SocketWire, read_loop
 from gossip.utils.log import get_logger

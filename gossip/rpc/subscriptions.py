@@ -16,9 +16,9 @@ from gossip.core.errors import GossipError, Unavailable
 from gossip.rpc import protocol
 from gossip.rpc.client import RESPONSE_TIMEOUT, RpcClient
 from gossip.rpc.protocol import Worker, lag_tolerant_timeout
-from gossip.runtime import listeners
-from gossip.runtime.listeners import Gap, Listener, Message, Topics
-from gossip.runtime.watch import (
+from gossip.runtime.streams import listeners
+from gossip.runtime.streams.listeners import Gap, Listener, Message, Topics
+from gossip.runtime.streams.watch import (
     Change,
     ChangeFilter,
     Subscription,
@@ -27,7 +27,7 @@ from gossip.runtime.watch import (
     WatchEnded,
     WatchRefused,
 )
-from gossip.runtime.watchers import OF_CHANGES, ReaderKind, WatchCounts, Watchers
+from gossip.runtime.streams.watchers import OF_CHANGES, ReaderKind, WatchCounts, Watchers
 
 
 class _Subscriptions(Generic[T]):

@@ -27,11 +27,11 @@ from gossip.runtime.driver import Driver
 from gossip.runtime.history import Record
 from gossip.runtime.instruments import Vitals, resident_memory
 from gossip.runtime.interfaces import STEP
-from gossip.runtime.listeners import Listener, Topics
 from gossip.runtime.message_queue import SendRefused
+from gossip.runtime.streams.listeners import Listener, Topics
+from gossip.runtime.streams.watch import ChangeFilter, Watch
+from gossip.runtime.streams.watchers import WatchCounts
 from gossip.runtime.timers import instant
-from gossip.runtime.watch import ChangeFilter, Watch
-from gossip.runtime.watchers import WatchCounts
 from gossip.runtime.write_queue import Written
 
 if TYPE_CHECKING:

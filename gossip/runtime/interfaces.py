@@ -23,9 +23,9 @@ from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.core.user_messages import Outgoing
 from gossip.runtime.history import Record
 from gossip.runtime.instruments import Histogram, Vitals
-from gossip.runtime.listeners import Listener, Topics
-from gossip.runtime.watch import ChangeFilter, Watch
-from gossip.runtime.watchers import WatchCounts
+from gossip.runtime.streams.listeners import Listener, Topics
+from gossip.runtime.streams.watch import ChangeFilter, Watch
+from gossip.runtime.streams.watchers import WatchCounts
 from gossip.runtime.write_queue import Written
 
 STEP: Final = 500

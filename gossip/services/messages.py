@@ -16,10 +16,10 @@ from msgspec.structs import replace
 from gossip.core import user_messages
 from gossip.core.errors import EntryFault, WriteUnanswered
 from gossip.core.user_messages.items import REPLIES
-from gossip.runtime import listeners
-from gossip.runtime.listeners import Gap, Listener, Message, Topics
-from gossip.runtime.watch import Subscription, WatchEnded
-from gossip.runtime.watchers import WatchCounts
+from gossip.runtime.streams import listeners
+from gossip.runtime.streams.listeners import Gap, Listener, Message, Topics
+from gossip.runtime.streams.watch import Subscription, WatchEnded
+from gossip.runtime.streams.watchers import WatchCounts
 from gossip.services import dispatch
 from gossip.services.dispatch import read, run_in_node_loop, running_node, wait
 from gossip.services.validation import (

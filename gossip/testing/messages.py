@@ -6,7 +6,7 @@ from typing import TypeAlias
 from gossip.core import user_messages
 from gossip.core.members.member import Status
 from gossip.core.stats import MemberView
-from gossip.runtime.listeners import Message
+from gossip.runtime.streams.listeners import Message
 from gossip.services.validation import value_text
 from gossip.testing.resettable import NODE_ID
 

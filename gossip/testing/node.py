@@ -14,7 +14,7 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.stats import MemberView
 from gossip.core.user_messages.items import REPLIES
 from gossip.runtime import registry
-from gossip.runtime.listeners import Message
+from gossip.runtime.streams.listeners import Message
 from gossip.runtime.timers import instant
 from gossip.services.validation import checked_identifier, checked_string, plain_string, value_text
 from gossip.testing.isolation import ISOLATION, ScopedEngine

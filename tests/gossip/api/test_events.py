@@ -7,8 +7,8 @@ from gossip.api.events import stream
 from gossip.api.handler import ApiHandler
 from gossip.core.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
-from gossip.runtime.watch import MAX_QUEUED_BYTES
-from gossip.runtime.watchers import WATCHERS
+from gossip.runtime.streams.watch import MAX_QUEUED_BYTES
+from gossip.runtime.streams.watchers import WATCHERS
 from tests.gossip.api.event_clients import ALL, browsing, heard, parse
 from tests.support.fakes.asgi import ask, scope
 from tests.support.fakes.fake_node import ME, NOW, FakeNode

@@ -9,7 +9,7 @@ from gossip.core.effects import Notice, NoticeKind
 from gossip.core.errors import Unavailable
 from gossip.core.replica.entries import Entry
 from gossip.runtime.interfaces import STEP
-from gossip.runtime.watch import MAX_QUEUED_BYTES
+from gossip.runtime.streams.watch import MAX_QUEUED_BYTES
 from tests.gossip.api.event_clients import browsing, following, heard
 from tests.support.fakes.fake_node import FakeNode
 from tests.support.waiting import until

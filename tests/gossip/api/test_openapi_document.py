@@ -11,9 +11,9 @@ from gossip.api.events import HEARTBEAT
 from gossip.api.parsers import MAX_BODY
 from gossip.api.schema import document
 from gossip.api.serializers import HISTORY_DEFAULT_LIMIT, HISTORY_MAX_LIMIT
-from gossip.runtime.feed import BUFFER_BYTES
-from gossip.runtime.watch import MAX_QUEUED_BYTES
-from gossip.runtime.watchers import WATCHERS
+from gossip.runtime.streams.feed import BUFFER_BYTES
+from gossip.runtime.streams.watch import MAX_QUEUED_BYTES
+from gossip.runtime.streams.watchers import WATCHERS
 from gossip.services import LIMITS
 from tests.support.docs.manual import text_of
 from tests.support.fakes.api_fixtures import Configure

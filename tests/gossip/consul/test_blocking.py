@@ -15,8 +15,8 @@ from gossip.api.handler import ApiHandler
 from gossip.conf.tokens import tokens_file
 from gossip.consul import blocking
 from gossip.core.replica.entries import Entry
-from gossip.runtime import watchers
 from gossip.runtime.interfaces import STEP
+from gossip.runtime.streams import watchers
 from tests.support.clients.api_tokens import tokens
 from tests.support.clients.consul_access_table import READS
 from tests.support.fakes.api_fixtures import Configure

@@ -9,7 +9,8 @@ from asgiref.sync import sync_to_async
 from django.db import connections
 
 from gossip import background, services, signals
-from gossip.runtime import listeners, registry, watch
+from gossip.runtime import registry
+from gossip.runtime.streams import listeners, watch
 from gossip.runtime.tasks import Tasks
 from gossip.runtime.timers import instant
 from gossip.signals import (

@@ -17,7 +17,7 @@ from gossip import services
 from gossip.conf import load
 from gossip.layer import Position, entries_group, messages_group, publisher
 from gossip.layer.groups import ENTRIES, MEMBERS, group_name, message_of
-from gossip.runtime import watch
+from gossip.runtime.streams import watch
 from gossip.services import Change, ChangeKind
 from gossip.testing import memory_node
 from gossip.utils.console_messages import describe

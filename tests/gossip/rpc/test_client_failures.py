@@ -12,7 +12,7 @@ from gossip.rpc import protocol
 from gossip.rpc.client import RpcClient, WrongWorker
 from gossip.rpc.protocol import Worker
 from gossip.rpc.server import Address, RpcServer
-from gossip.runtime.watch import ChangeFilter
+from gossip.runtime.streams.watch import ChangeFilter
 from tests.support.fakes.fake_hub import Listening
 from tests.support.fakes.fake_node import FakeNode
 from tests.support.waiting import DEADLINE, until

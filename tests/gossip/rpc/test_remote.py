@@ -20,8 +20,8 @@ from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.protocol import Worker
 from gossip.rpc.snapshot import parse, take
 from gossip.runtime.interfaces import STEP
+from gossip.runtime.streams.watch import ChangeFilter, WatchEnded
 from gossip.runtime.timers import instant
-from gossip.runtime.watch import ChangeFilter, WatchEnded
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
 from tests.gossip.rpc.fake_worker import STORED, World, alias, world

@@ -14,7 +14,7 @@ from gossip.core.errors import ConfigurationError, Unavailable
 from gossip.rpc import protocol
 from gossip.rpc.protocol import Worker
 from gossip.rpc.server import RpcServer
-from gossip.runtime.watch import ChangeFilter
+from gossip.runtime.streams.watch import ChangeFilter
 from gossip.utils.unix_sockets import connected_socket
 from tests.support.fakes.fake_hub import Listening
 from tests.support.fakes.fake_node import FakeNode

@@ -12,9 +12,9 @@ from gossip.core.errors import Unavailable
 from gossip.core.events import Instant
 from gossip.core.replica.entries import Entry
 from gossip.rpc.server import SOCKET, RpcServer, serve_locally
-from gossip.runtime.listeners import Gap, Message, Topics
+from gossip.runtime.streams.listeners import Gap, Message, Topics
+from gossip.runtime.streams.watch import ChangeFilter, WatchEnded, WatchRefused
 from gossip.runtime.timers import instant
-from gossip.runtime.watch import ChangeFilter, WatchEnded, WatchRefused
 from tests.gossip.rpc.fake_worker import World, alias, world
 from tests.support.fakes.fake_hub import Listening
 from tests.support.waiting import DEADLINE, until
@@ -82,7 +82,7 @@ async def test_query_deadline_is_adjusted_for_worker_clock_skew(
     assert (await anext(listener)).key == "first"
     # Let the second query expire.
     later = Instant(instant().monotonic, instant().wall + 120_000)
-    monkeypatch.setattr("gossip.runtime.listeners.instant", lambda: later)
+    monkeypatch.setattr("gossip.runtime.streams.listeners.instant", lambda: later)
     assert (await anext(listener)).key == "wanted"
     await world.stop()
 

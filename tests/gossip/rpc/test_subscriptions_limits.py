@@ -9,7 +9,7 @@ from gossip.core.errors import Unavailable
 from gossip.rpc import subscriptions
 from gossip.rpc.protocol import WatchStarted
 from gossip.rpc.subscriptions import RemoteWatches
-from gossip.runtime.watch import ChangeFilter, WatchEnded, WatchRefused
+from gossip.runtime.streams.watch import ChangeFilter, WatchEnded, WatchRefused
 from tests.support.waiting import until
 
 STARTED = WatchStarted("start", resumed=False)
@@ -35,7 +35,7 @@ class Client:
 
 @pytest.fixture
 def client(monkeypatch):
-    monkeypatch.setattr("gossip.runtime.watchers.WATCHERS", 2)
+    monkeypatch.setattr("gossip.runtime.streams.watchers.WATCHERS", 2)
     return Client()
 
 

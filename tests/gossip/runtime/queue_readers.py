@@ -3,9 +3,9 @@
 import asyncio
 
 from gossip.core.events import Event
-from gossip.runtime.feed import Feed
 from gossip.runtime.inbox import Inbox
-from gossip.runtime.watch import ChangeFilter, Watch
+from gossip.runtime.streams.feed import Feed
+from gossip.runtime.streams.watch import ChangeFilter, Watch
 
 EVERYTHING = ChangeFilter()
 

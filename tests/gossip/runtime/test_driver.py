@@ -51,7 +51,7 @@ from gossip.core.replica.entries import Entry
 from gossip.runtime.connections import HIGH_WATER
 from gossip.runtime.driver import SLICE_EVENTS, Driver
 from gossip.runtime.interfaces import DialRefused, Hub, TakenOver
-from gossip.runtime.watch import ChangeFilter, ChangeKind, Watch
+from gossip.runtime.streams.watch import ChangeFilter, ChangeKind, Watch
 from tests.support.fakes.runtime_fakes import (
     MemoryJournal,
     MemoryWire,

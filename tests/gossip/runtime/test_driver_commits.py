@@ -14,9 +14,9 @@ from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
 from gossip.runtime.driver import Driver
 from gossip.runtime.engine import Engine
+from gossip.runtime.streams.watch import ChangeFilter
 from gossip.runtime.tasks import cancel
 from gossip.runtime.timers import instant
-from gossip.runtime.watch import ChangeFilter
 from gossip.runtime.write_queue import SMALL_KEYS
 from tests.support.core.core_harness import config
 from tests.support.fakes.loop_clock import advance_clock

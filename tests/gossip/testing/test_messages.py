@@ -9,7 +9,7 @@ from itertools import islice, repeat, takewhile
 import pytest
 
 from gossip import services
-from gossip.runtime import listeners, watchers
+from gossip.runtime.streams import listeners, watchers
 from gossip.services import EntryFault, Gap, Message, Outgoing, SendRefused, WatchEnded
 from gossip.testing import MemoryNode, memory_node
 from tests.support.waiting import eventually

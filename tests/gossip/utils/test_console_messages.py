@@ -6,8 +6,8 @@ from collections import defaultdict
 import pytest
 
 from gossip.core.effects import NoticeKind
-from gossip.runtime.listeners import LISTENERS
-from gossip.runtime.watchers import OF_CHANGES
+from gossip.runtime.streams.listeners import LISTENERS
+from gossip.runtime.streams.watchers import OF_CHANGES
 from gossip.utils.console_messages import SENTENCES, describe, placeholders
 from tests.support.child_process import ROOT
 

@@ -7,7 +7,7 @@ from contextlib import ExitStack
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from gossip.runtime.watchers import WATCHERS
+from gossip.runtime.streams.watchers import WATCHERS
 from tests.support.clients.admin_browser import SUPERUSER
 from tests.support.clients.chromium import Visit, logged_in
 from tests.support.network.ports import free_port

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 import pytest
 
 from gossip.api.batches import MAX_BATCH
-from gossip.runtime.watchers import WATCHERS
+from gossip.runtime.streams.watchers import WATCHERS
 from tests.support.clients.event_streams import read_until, watchers
 from tests.support.clients.node_client import Client
 from tests.support.clients.tls_client import TlsClient

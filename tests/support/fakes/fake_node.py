@@ -16,14 +16,14 @@ from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.core.user_messages import DeliveredMessage, Outgoing
-from gossip.runtime.feed import Feed
 from gossip.runtime.history import History, Record
 from gossip.runtime.instruments import Vitals
 from gossip.runtime.interfaces import STEP, Hub
-from gossip.runtime.listeners import Listener, Listeners, Topics
 from gossip.runtime.message_queue import SendRefused
-from gossip.runtime.watch import ChangeFilter, Watch
-from gossip.runtime.watchers import WatchCounts
+from gossip.runtime.streams.feed import Feed
+from gossip.runtime.streams.listeners import Listener, Listeners, Topics
+from gossip.runtime.streams.watch import ChangeFilter, Watch
+from gossip.runtime.streams.watchers import WatchCounts
 from gossip.runtime.write_queue import Written
 from gossip.testing.resettable import with_member_counts
 from tests.support.clients.node_client import CAPABILITIES, HEARTBEAT

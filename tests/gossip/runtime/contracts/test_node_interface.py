@@ -25,9 +25,9 @@ from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address
 from gossip.runtime.engine import Engine
 from gossip.runtime.interfaces import STEP, NodeInterface
-from gossip.runtime.listeners import Message, Topics
 from gossip.runtime.message_queue import SendRefused
-from gossip.runtime.watch import ChangeFilter, ChangeKind, WatchRefused
+from gossip.runtime.streams.listeners import Message, Topics
+from gossip.runtime.streams.watch import ChangeFilter, ChangeKind, WatchRefused
 from gossip.testing.engine import MemoryEngine
 from tests.support.fakes.fake_node import FakeNode
 from tests.support.fakes.node_interfaces import Subject, in_process, same_machine, socket_path

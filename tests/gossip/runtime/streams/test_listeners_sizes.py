@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from gossip.core.user_messages import DeliveredMessage
-from gossip.runtime.listeners import MAX_QUEUED_BYTES, Listeners, Topics
+from gossip.runtime.streams.listeners import MAX_QUEUED_BYTES, Listeners, Topics
 
 
 @pytest.mark.parametrize("part", ["topic", "value", "reply"])

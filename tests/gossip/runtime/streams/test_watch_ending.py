@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from gossip.runtime.watch import ChangeFilter, Subscription, WatchEnded
+from gossip.runtime.streams.watch import ChangeFilter, Subscription, WatchEnded
 
 ITEM = SimpleNamespace(key="k", size=10)
 

@@ -1,6 +1,6 @@
 """Delivers the messages and queries that reach this node to its listeners.
 
-Listeners use the same kind of queues and limits as watchers (see `gossip.runtime.watchers`), but
+Listeners use the same kind of queues and limits as watchers (see `gossip.runtime.streams.watchers`), but
 are managed separately. A flood of messages therefore can't cause a watcher to be dropped, and
 watchers never see messages. Messages aren't buffered for listeners that subscribe later.
 """
@@ -14,9 +14,9 @@ import msgspec
 
 from gossip.core import user_messages
 from gossip.core.user_messages.items import REPLIES, Position
+from gossip.runtime.streams.watch import Subscription, WatchEnded, WatchRefused
+from gossip.runtime.streams.watchers import ReaderKind, WatchCounts, Watchers
 from gossip.runtime.timers import instant
-from gossip.runtime.watch import Subscription, WatchEnded, WatchRefused
-from gossip.runtime.watchers import ReaderKind, WatchCounts, Watchers
 from gossip.utils.log import get_logger
 
 MAX_QUEUED_BYTES: Final = 16 * 1_048_576

@@ -6,9 +6,9 @@ import pytest
 from structlog.testing import capture_logs
 
 from gossip.core.user_messages import DeliveredMessage
-from gossip.runtime.listeners import MAX_QUEUED_BYTES, Listeners, Topics
-from gossip.runtime.watch import WatchRefused
-from gossip.runtime.watchers import MAX_HELD_BYTES
+from gossip.runtime.streams.listeners import MAX_QUEUED_BYTES, Listeners, Topics
+from gossip.runtime.streams.watch import WatchRefused
+from gossip.runtime.streams.watchers import MAX_HELD_BYTES
 
 
 async def test_total_memory_limit_drops_stalled_listeners_and_keeps_active_one() -> None:
@@ -28,7 +28,7 @@ async def test_expired_query_warnings_are_rate_limited(
     listeners, lines = Listeners(), []
     listener = listeners.listen(Topics(), asyncio.get_running_loop())
     for pause in 0.0, 1e9:
-        monkeypatch.setattr("gossip.runtime.listeners.LOG_EVERY", pause)
+        monkeypatch.setattr("gossip.runtime.streams.listeners.LOG_EVERY", pause)
         listeners.deliver([DeliveredMessage("b", "late", b"1", "", "r", deadline=1)] * 3)
         listeners.deliver([DeliveredMessage("b", "of an earlier release", b"1", "", "r")])
         with capture_logs() as logged:

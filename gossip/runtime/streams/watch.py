@@ -21,7 +21,7 @@ MAX_QUEUED_BYTES: Final = 4 * 1_048_576
 """The queue limit of one watcher, in bytes.
 
 All changes of a batch of writes arrive together, so this leaves room for two or three of the
-largest batches. `gossip.runtime.watchers` limits the total for all watchers.
+largest batches. `gossip.runtime.streams.watchers` limits the total for all watchers.
 """
 BATCH: Final = 65_536
 """The approximate size limit in bytes for one `batch` result, so that it is quick to process."""

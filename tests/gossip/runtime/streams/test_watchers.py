@@ -7,9 +7,9 @@ import pytest
 from structlog.testing import capture_logs
 
 from gossip.core.replica.entries import Entry
-from gossip.runtime.feed import Feed
-from gossip.runtime.watch import ChangeFilter, WatchEnded, WatchRefused
-from gossip.runtime.watchers import MAX_PARALLEL
+from gossip.runtime.streams.feed import Feed
+from gossip.runtime.streams.watch import ChangeFilter, WatchEnded, WatchRefused
+from gossip.runtime.streams.watchers import MAX_PARALLEL
 from gossip.services import LIMITS
 from tests.gossip.runtime.queue_readers import begin
 

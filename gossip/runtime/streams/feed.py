@@ -16,7 +16,7 @@ from typing import Final
 
 from gossip.core.effects import Notice
 from gossip.core.replica.entries import Entry
-from gossip.runtime.watch import (
+from gossip.runtime.streams.watch import (
     Change,
     ChangeFilter,
     ChangeKind,
@@ -25,7 +25,7 @@ from gossip.runtime.watch import (
     WatchEnded,
     WatchRefused,
 )
-from gossip.runtime.watchers import MAX_HELD_BYTES, WatchCounts, Watchers
+from gossip.runtime.streams.watchers import MAX_HELD_BYTES, WatchCounts, Watchers
 
 BUFFER_BYTES: Final = 2 * 1_048_576
 """The size in bytes of the buffer of recent changes. It can hold the largest batch of writes."""

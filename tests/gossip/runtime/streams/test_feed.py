@@ -4,8 +4,8 @@ import pytest
 
 from gossip.core.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
-from gossip.runtime.feed import Feed
-from gossip.runtime.watch import (
+from gossip.runtime.streams.feed import Feed
+from gossip.runtime.streams.watch import (
     ITEM_OVERHEAD,
     MAX_QUEUED_BYTES,
     Change,
@@ -15,7 +15,7 @@ from gossip.runtime.watch import (
     WatchEnded,
     WatchRefused,
 )
-from gossip.runtime.watchers import MAX_INTERNAL, WATCHERS, WatchCounts
+from gossip.runtime.streams.watchers import MAX_INTERNAL, WATCHERS, WatchCounts
 from tests.gossip.runtime.queue_readers import EVERYTHING, begin
 from tests.support.waiting import DEADLINE, until
 

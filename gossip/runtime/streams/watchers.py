@@ -17,7 +17,7 @@ from typing import Final, Generic, NamedTuple
 
 import msgspec
 
-from gossip.runtime.watch import Filter, Subscription, T, WatchRefused
+from gossip.runtime.streams.watch import Filter, Subscription, T, WatchRefused
 from gossip.utils.log import ThrottledWarnings, get_logger
 
 WATCHERS: Final = 1_024

@@ -20,7 +20,6 @@ from gossip.conf import NodeSettings
 from gossip.conf.secret import FILE_NAME as SECRET_FILE
 from gossip.core.errors import ConfigurationError
 from gossip.management.archiving import missing_keys
-from gossip.management.terminating import exit_at_sigterm
 from gossip.stores.damage import named
 from gossip.stores.files import sync_path
 from gossip.stores.integrity import RowDamaged, entry_from_row, key_of
@@ -28,6 +27,7 @@ from gossip.stores.location import KEY_FILE, SQLITE_FILE
 from gossip.stores.row_scan import lenient
 from gossip.stores.rows import ENTRY_COLUMNS
 from gossip.stores.sqlite import uri_to_read
+from gossip.transfer.terminating import exit_at_sigterm
 
 _OTHER_FILES: Final = (KEY_FILE, SECRET_FILE)
 _CLEANUP: Final = ("DELETE FROM gossip_standing WHERE part = 'tags'", "VACUUM")

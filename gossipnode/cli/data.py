@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias
 
 import typer
 
-from gossip.formats import keys
+from gossip.transfer.formats import keys
 from gossip.utils.escaping import in_line
 from gossip.utils.prefixes import warn_of_star
 from gossipnode.cli.connection import node, read_entry

@@ -178,7 +178,7 @@ def _parser(name: str) -> "ArgumentParser":
 def _transfer_parser(name: str) -> "ArgumentParser":
     from django.core.management import CommandParser
 
-    from gossip.management.transfer import options
+    from gossip.transfer import options
 
     add_options = {"export": options.add_export_options, "import": options.add_import_options}[name]
     parser = CommandParser(prog=f"gossipnode {name}")

@@ -9,7 +9,7 @@ from typing import Final, cast
 
 from gossip.core.replica.owned_keys import owner_of
 from gossip.core.wire.encoding import encode_entry
-from gossip.management.transfer.plan import ImportPlan, Progress
+from gossip.transfer.plan import ImportPlan, Progress
 from gossipnode.client import (
     Client,
     ClientError,

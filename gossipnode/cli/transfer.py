@@ -6,8 +6,7 @@ from collections.abc import Iterator
 from itertools import chain
 
 from gossip.core.errors import GossipError
-from gossip.management.terminating import exit_at_sigterm
-from gossip.management.transfer.files import (
+from gossip.transfer.files import (
     atomic_write,
     not_replaced,
     plan_import,
@@ -15,8 +14,9 @@ from gossip.management.transfer.files import (
     would_replace,
     writer,
 )
-from gossip.management.transfer.options import STDIO, Options
-from gossip.management.transfer.plan import ImportPlan, Progress
+from gossip.transfer.options import STDIO, Options
+from gossip.transfer.plan import ImportPlan, Progress
+from gossip.transfer.terminating import exit_at_sigterm
 from gossip.utils.prefixes import warn_of_star
 from gossipnode.cli import import_checks
 from gossipnode.cli.connection import node

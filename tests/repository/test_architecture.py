@@ -40,6 +40,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "templatetags": {"core", "services", "utils"},
     "dashboard": {"api", "core", "services", "templatetags", "utils"},
     "admin": {"api", "columns", "core", "dashboard", "models", "services", "stores", "utils"},
+    "transfer": {"conf", "core", "formats", "stores", "utils"},
     "consul": {"api", "conf", "formats", "services"},
     "urls": {"api", "consul", "dashboard"},
     # The composition root (`host`), which assembles a node, and the layers that start it.
@@ -52,7 +53,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "apps": {"checks", "host", "runtime", "utils"},
     "management": {
         *("api", "conf", "core", "formats", "host", "runtime", "services", "sim", "stores"),
-        "utils",
+        *("transfer", "utils"),
     },
     "scaled": {"host"},
 }
@@ -68,8 +69,7 @@ OF_THE_NODE: dict[str, set[str]] = {
         # Only the commands that don't work on Windows load this.
         "gossip.utils.posix",
         # Only `import` and `export` load these.
-        *("gossip.core", "gossip.formats", "gossip.management.terminating"),
-        *("gossip.conf.dotenv", "gossip.management.transfer"),
+        *("gossip.conf.dotenv", "gossip.core", "gossip.transfer"),
         "gossipnode.client",
         *("django.core.management", "rich", "typer"),
     },
@@ -92,7 +92,12 @@ PURE_PART = {
 
 
 def layer(path: Path) -> str:
-    return path.relative_to(ROOT / "gossip").parts[0].removesuffix(".py")
+    return layer_of(".".join(path.relative_to(ROOT).with_suffix("").parts))
+
+
+def layer_of(name: str) -> str:
+    # The file formats are a lower layer than the rest of `transfer`, because `stores` uses them.
+    return "formats" if name.startswith("gossip.transfer.formats") else name.split(".")[1]
 
 
 def imports(tree: ast.AST) -> Iterator[str]:
@@ -109,9 +114,7 @@ def upward(tree: ast.AST, importer: str) -> list[str]:
     """Return the imports that `MAY_IMPORT` doesn't allow for the layer `importer`."""
     allowed = MAY_IMPORT[importer] | {importer, "version", "__version__"}
     own = (name for name in imports(tree) if name.startswith(("gossip.", "gossipnode")))
-    return [
-        name for name in own if name.startswith("gossipnode") or name.split(".")[1] not in allowed
-    ]
+    return [name for name in own if name.startswith("gossipnode") or layer_of(name) not in allowed]
 
 
 def foreign(tree: ast.AST, package: str) -> list[str]:

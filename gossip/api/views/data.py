@@ -42,9 +42,9 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.owned_keys import owner_of
 from gossip.core.stats import Overview
 from gossip.core.wire.encoding import encode_entry
-from gossip.formats.export import FIRST_LINE, last_line
 from gossip.services.batches import abatch_counted, amerge_counted, checked_count
 from gossip.services.writes import adelete_counted, aset_counted
+from gossip.transfer.formats.export import FIRST_LINE, last_line
 
 _encode = msgspec.json.Encoder().encode
 

@@ -11,14 +11,14 @@ from gossip.conf.cluster_key import new_key, write_key
 from gossip.core.errors import GossipError
 from gossip.management.cluster_keys import holders
 from gossip.management.tokens import new_token, token_name
-from gossip.management.transfer.options import (
+from gossip.stores.files import write_advice
+from gossip.stores.location import database_name
+from gossip.transfer.options import (
     STDIO,
     Options,
     add_export_options,
     add_import_options,
 )
-from gossip.stores.files import write_advice
-from gossip.stores.location import database_name
 from gossip.utils.escaping import for_stream
 from gossip.utils.prefixes import warn_of_star
 

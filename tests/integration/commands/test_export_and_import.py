@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from gossip.management.transfer.files import atomic_write
+from gossip.transfer.files import atomic_write
 from tests.integration.management_commands import gossip
 from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess

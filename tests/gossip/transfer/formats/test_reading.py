@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 
 from gossip.core.limits import Limits
-from gossip.formats import json_scanner
-from gossip.formats.detection import Format
-from gossip.formats.json_scanner import ArchiveFault
-from gossip.formats.reading import Reader
-from gossip.management.transfer.files import decoded
+from gossip.transfer.files import decoded
+from gossip.transfer.formats import json_scanner
+from gossip.transfer.formats.detection import Format
+from gossip.transfer.formats.json_scanner import ArchiveFault
+from gossip.transfer.formats.reading import Reader
 
 VALUES = {"a/ä": "Grüße", "b": '{"n": 1}'}
 FIRST = {"format": "gossipnode-state", "release": 1}
@@ -188,7 +188,7 @@ def test_json_object_with_keys_named_action_and_node_is_read_as_plain_object() -
 @pytest.fixture
 def short_sight(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(json_scanner, "MAX_TEXT_SIZE", 200)
-    monkeypatch.setattr("gossip.management.transfer.files._CHUNK_LENGTH", 50)
+    monkeypatch.setattr("gossip.transfer.files._CHUNK_LENGTH", 50)
 
 
 @pytest.mark.usefixtures("short_sight")

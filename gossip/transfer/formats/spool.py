@@ -12,7 +12,7 @@ from typing import Final
 
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.steps import BULK_BYTES, in_steps
-from gossip.formats.json_scanner import refuse
+from gossip.transfer.formats.json_scanner import refuse
 
 BATCH_SIZE: Final = 200
 """The maximum number of entries to fetch in one query."""

@@ -7,8 +7,8 @@ from itertools import islice
 from typing import Any, Final
 
 from gossip.core.wire.export_lines import FIELDS
-from gossip.formats.export import FORMAT
-from gossip.formats.json_scanner import ArchiveFault, Scanner, UnknownFormat, refuse
+from gossip.transfer.formats.export import FORMAT
+from gossip.transfer.formats.json_scanner import ArchiveFault, Scanner, UnknownFormat, refuse
 
 ENTRY_FIELDS: Final = frozenset(FIELDS)
 _MAX_NAMES: Final = 12

@@ -9,10 +9,10 @@ from typing import Final, TypeVar
 from gossip.core.errors import GossipError
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.owned_keys import owner_of
-from gossip.formats.consul import value_to_store
-from gossip.formats.keys import NamedKeys, counted
-from gossip.formats.spool import Spool
-from gossip.management.transfer.options import Options
+from gossip.transfer.formats.consul import value_to_store
+from gossip.transfer.formats.keys import NamedKeys, counted
+from gossip.transfer.formats.spool import Spool
+from gossip.transfer.options import Options
 from gossip.utils.escaping import in_line
 
 PROGRESS_INTERVAL: Final = 1.0

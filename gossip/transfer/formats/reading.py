@@ -22,9 +22,9 @@ from gossip.core.replica.entries import Entry
 from gossip.core.wire import fields
 from gossip.core.wire.decoding import CAUSES
 from gossip.core.wire.export_lines import NO_VALUE, check_names, decode_line, decode_members
-from gossip.formats import export
-from gossip.formats.detection import ACCEPTED_FORMATS, Format, recognize
-from gossip.formats.json_scanner import (
+from gossip.transfer.formats import export
+from gossip.transfer.formats.detection import ACCEPTED_FORMATS, Format, recognize
+from gossip.transfer.formats.json_scanner import (
     INCOMPLETE,
     ArchiveFault,
     Scanner,

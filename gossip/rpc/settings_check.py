@@ -13,7 +13,7 @@ import os
 import socket
 from collections.abc import Iterable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 import msgspec
 from websockets.asyncio.connection import Connection
@@ -29,9 +29,6 @@ from gossip.runtime.problems import register_problems, unregister_problems
 from gossip.runtime.tasks import in_thread
 from gossip.utils.log import get_logger
 
-if TYPE_CHECKING:
-    from gossip.rpc.client import RpcClient
-
 _ADVICE: Final = (
     "Two processes of this node have different values for these settings. Only the values of the"
     " process that runs the node apply. Give all of its processes the same values, and restart"
@@ -41,12 +38,21 @@ _ADVICE: Final = (
 _log = get_logger()
 
 
+class Upstream(Protocol):
+    """The part of the `RpcClient` interface that `follow` uses."""
+
+    @property
+    def session(self) -> object | None: ...
+    async def wait_connected(self, within: float | None) -> None: ...
+    async def connect(self, path: str) -> Connection: ...
+
+
 class _Profile(msgspec.Struct, frozen=True):
     process: str
     digests: Digests
 
 
-async def follow(upstream: "RpcClient", settings: NodeSettings) -> None:
+async def follow(upstream: Upstream, settings: NodeSettings) -> None:
     """Compare these settings with those of whichever process runs the engine, until cancelled."""
     while True:
         await upstream.wait_connected(None)

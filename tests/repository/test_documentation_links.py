@@ -26,7 +26,8 @@ def test_docs_paths_mentioned_in_project_files_exist() -> None:
         *(path for name in SOURCES for path in (ROOT / name).rglob("*") if path.suffix in SUFFIXES),
     ]
     # Ignore `.keys` files, which aren't in the repository because the reader creates them.
-    pattern = re.compile(r"(?<![\w/])(docs/[\w/@-]+\.(?!keys)\w+)(?:#([\w-]+))?")
+    # A path after a colon is in another revision, as in `git show REVISION:PATH`.
+    pattern = re.compile(r"(?<![\w/:])(docs/[\w/@-]+\.(?!keys)\w+)(?:#([\w-]+))?")
     broken = [
         (name_of(file), path, anchor)
         for file in files

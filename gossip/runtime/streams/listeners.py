@@ -1,8 +1,8 @@
 """Delivers the messages and queries that reach this node to its listeners.
 
-Listeners use the same kind of queues and limits as watchers (see `gossip.runtime.streams.watchers`), but
-are managed separately. A flood of messages therefore can't cause a watcher to be dropped, and
-watchers never see messages. Messages aren't buffered for listeners that subscribe later.
+Listeners use the same kind of queues and limits as watchers (see `watchers`), but are managed
+separately. A flood of messages therefore can't cause a watcher to be dropped, and watchers never
+see messages. Messages aren't buffered for listeners that subscribe later.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Tests what serves reads and writes in each situation that the docstring of `gossip.host.lookup` lists.
+"""Tests what serves reads and writes in each situation that `gossip.host.lookup` describes.
 
 Test runs are covered by tests/gossip/testing/test_runners.py. gevent and uWSGI are covered by
 tests/integration/sites/test_gevent.py and test_uwsgi.py.

@@ -1,1 +1,1 @@
-from tests.gossip.host.redis_node.conftest import alias, pause_tolerant_timeouts  # noqa: F401
+from tests.gossip.host.redis_fixtures import alias, pause_tolerant_timeouts  # noqa: F401

@@ -9,14 +9,13 @@ from django.db.transaction import non_atomic_requests
 from django.http import HttpRequest, HttpResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 from rest_framework.request import Request
-from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from gossip import services
 from gossip.api import options, parsers
 from gossip.api.access_rules import AccessLevel
 from gossip.api.exceptions import EXPECTED, exception_handler
-from gossip.api.responses import STALE, FirstRenderer, JSONRenderer, empty, json_text
+from gossip.api.responses import STALE, FirstRenderer, JSONRenderer, empty
 from gossip.services.cluster import mark
 
 Handler: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]
@@ -29,7 +28,6 @@ A web process adds the header to reads once it has been out of contact with the 
 
 _KEY_ARGUMENTS: Final = ("key", "name", "id")
 """The URL arguments that views pass to `parsers.key_in_path`."""
-_RENDERER: Final = JSONRenderer()
 _NEGOTIATOR: Final = FirstRenderer()
 
 
@@ -93,7 +91,6 @@ class NodeView(APIView):
         self, request: HttpRequest, *args: Any, **kwargs: Any
     ) -> HttpResponseBase:
         self.request = self.initialize_request(request, *args, **kwargs)
-        self.headers: dict[str, str] = {}
         try:
             handler: Handler = getattr(self, (request.method or "").lower())
             self.initial(self.request, *args, **kwargs)
@@ -102,9 +99,7 @@ class NodeView(APIView):
             if request.META.get("QUERY_STRING"):
                 self._check_query(request)
             response = await handler(self.request, *args, **kwargs)
-            if isinstance(response, Response):
-                response = _rendered(self.finalize_response(self.request, response))
-            elif isinstance(response, StreamingHttpResponse):
+            if isinstance(response, StreamingHttpResponse):
                 response = await _deliverable(request, response)
             if self.sends_age and request.method in {"GET", "HEAD"}:
                 _add_age(response)
@@ -144,14 +139,6 @@ class NodeView(APIView):
             vars(wrapped)["scope"] = request.scope
         return wrapped
 
-    def perform_content_negotiation(
-        self,
-        request: Request,  # noqa: ARG002  (DRF's signature)
-        force: bool = False,  # noqa: ARG002
-    ) -> tuple[JSONRenderer, str]:
-        """Select the JSON renderer, whatever the `Accept` header says."""
-        return _RENDERER, _RENDERER.media_type
-
     def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
         """Skip DRF's checks before a handler, because `RouteGuard` has authorized the request.
 
@@ -169,11 +156,6 @@ class NodeView(APIView):
         if request.method in {"GET", "HEAD"} and (query := getattr(self, "query", None)):
             known = query.fields
         options.check(request, known, checks_data_options=self.checks_data_options)
-
-
-def _rendered(response: Response) -> HttpResponse:
-    """Render a DRF response now, so that Django doesn't start a thread to render it."""
-    return json_text(response.rendered_content, response.status_code, response.headers)
 
 
 async def _deliverable(request: HttpRequest, response: StreamingHttpResponse) -> HttpResponseBase:

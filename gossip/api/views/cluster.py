@@ -10,16 +10,16 @@ from collections.abc import Iterable, Sequence
 from typing import Any, ClassVar, Final
 from urllib.parse import unquote, urlsplit
 
+import msgspec
 from django.conf import settings
 from django.http.response import HttpResponseBase
 from rest_framework.request import Request
-from rest_framework.response import Response
 from rest_framework.serializers import Serializer
 
 from gossip import services
 from gossip.api import parsers, serializers
 from gossip.api.access_rules import STRANGER, AccessLevel
-from gossip.api.responses import success
+from gossip.api.responses import json_text, success
 from gossip.api.scopes import require_right, rights_of
 from gossip.api.views.base import NodeView
 from gossip.core.health import Problem, kind_of
@@ -41,7 +41,7 @@ class PeersView(NodeView):
     query = serializers.PeersQuerySerializer()
     serializer = serializers.PeerSerializer()
 
-    async def get(self, request: Request) -> Response:
+    async def get(self, request: Request) -> HttpResponseBase:
         """List members: by default this node, followed by the other active members."""
         query = self.query.read(request)
         tags, for_prometheus = query.get("tag", ()), query.get("format") == "prometheus"
@@ -51,8 +51,8 @@ class PeersView(NodeView):
                 # Omit members that left or were removed. Keep those that stopped responding, so
                 # that Prometheus can alert that they are down.
                 members = [member for member in members if member.status != "inactive"]
-            return Response(target_groups(members))
-        return Response({"success": True, "peers": await _many(self.serializer, members)})
+            return json_text(msgspec.json.encode(target_groups(members)))
+        return success(peers=await _many(self.serializer, members))
 
 
 class PeerView(NodeView):
@@ -60,14 +60,14 @@ class PeerView(NodeView):
 
     needs: ClassVar = {"DELETE": AccessLevel.WRITE_ALL}
 
-    async def delete(self, request: Request, id: str) -> Response:  # noqa: A002  (URL parameter)
+    async def delete(self, request: Request, id: str) -> HttpResponseBase:  # noqa: A002
         """Forget a member that will not come back."""
         parsers.refuse_conditions(request)
         node_id = parsers.key_in_path(request, id)
         # `aforget` also raises `Unavailable` if the worker is lost after it has received the call.
         self.inconclusive_errors = (services.Unavailable,)
         await services.aforget(node_id)
-        return Response({"success": True, "message": f"Member '{node_id}' forgotten"})
+        return success(message=f"Member '{node_id}' forgotten")
 
 
 class TagsView(NodeView):
@@ -111,11 +111,11 @@ class StatsView(NodeView):
     needs: ClassVar = {"GET": AccessLevel.READ}
     serializer = serializers.StatsSerializer()
 
-    async def get(self, _request: Request) -> Response:
+    async def get(self, _request: Request) -> HttpResponseBase:
         """Get the statistics of this node."""
         health = await services.ahealth()
         counters = serializers.StatsSource(health.overview, health.peers, services.watch_counts())
-        return Response({"success": True, "stats": self.serializer.to_representation(counters)})
+        return success(stats=self.serializer.to_representation(counters))
 
 
 class HealthView(NodeView):
@@ -124,7 +124,7 @@ class HealthView(NodeView):
     needs: ClassVar = {"GET": AccessLevel.HEALTH}
     serializer = serializers.HealthSerializer()
 
-    async def get(self, request: Request) -> Response:
+    async def get(self, request: Request) -> HttpResponseBase:
         """Get the health of this node."""
         rights = rights_of(request)
         try:
@@ -137,7 +137,7 @@ class HealthView(NodeView):
         if rights.scope is not None:
             shorten = kind_of if rights is STRANGER else _without_keys
             health["reasons"] = list(map(shorten, health["reasons"]))
-        return Response({"success": True, "health": health})
+        return success(health=health)
 
 
 class HistoryView(NodeView):
@@ -147,10 +147,10 @@ class HistoryView(NodeView):
     query = serializers.HistoryQuerySerializer()
     serializer = serializers.RecordSerializer()
 
-    async def get(self, request: Request) -> Response:
+    async def get(self, request: Request) -> HttpResponseBase:
         """List the recent events of this node, newest first."""
         records = await services.ahistory(**self.query.read(request))
-        return Response({"success": True, "history": await _many(self.serializer, records)})
+        return success(history=await _many(self.serializer, records))
 
 
 class OldPeersView(NodeView):
@@ -159,10 +159,9 @@ class OldPeersView(NodeView):
     needs: ClassVar = {"GET": AccessLevel.READ}
     serializer = serializers.OldPeerSerializer()
 
-    async def get(self, _request: Request) -> Response:
+    async def get(self, _request: Request) -> HttpResponseBase:
         """List the active members, in the P2P format."""
-        peers = await _many(self.serializer, await services.amembers("active"))
-        return Response({"success": True, "peers": peers})
+        return success(peers=await _many(self.serializer, await services.amembers("active")))
 
 
 class OldStatsView(NodeView):
@@ -171,11 +170,10 @@ class OldStatsView(NodeView):
     needs: ClassVar = {"GET": AccessLevel.READ}
     serializer = serializers.OldStatsSerializer()
 
-    async def get(self, _request: Request) -> Response:
+    async def get(self, _request: Request) -> HttpResponseBase:
         """Get the statistics of this node, in the P2P format."""
         counters = {"overview": await services.aoverview(), "port": settings.GOSSIP.port}
-        stats = self.serializer.to_representation(counters)
-        return Response({"success": True, "stats": stats})
+        return success(stats=self.serializer.to_representation(counters))
 
 
 async def _many(serializer: Serializer[Any], objects: Sequence[object]) -> list[dict[str, Any]]:

@@ -5,13 +5,12 @@ from typing import Any, ClassVar
 from django.conf import settings
 from django.http import HttpResponse, HttpResponseBase
 from rest_framework.request import Request
-from rest_framework.response import Response
 
 from gossip import services
 from gossip.api import metrics
 from gossip.api.access_rules import AccessLevel, rights_in_probe
 from gossip.api.exceptions import RETRY_AFTER
-from gossip.api.responses import failure
+from gossip.api.responses import failure, json_text, success
 from gossip.api.views.base import NodeView
 from gossip.core.health import kind_of
 from gossip.utils.client_identity import Client
@@ -29,10 +28,10 @@ class _ProbeView(NodeView):
 class AliveView(_ProbeView):
     """The liveness probe, `/healthz`."""
 
-    async def get(self, _request: Request) -> Response:
+    async def get(self, _request: Request) -> HttpResponseBase:
         """Check whether the process responds."""
         # Include `status` for clients that were written for legacy nodes.
-        return Response({"success": True, "alive": True, "status": "ok"})
+        return json_text(b'{"success":true,"alive":true,"status":"ok"}')
 
 
 class ReadyView(_ProbeView):
@@ -42,7 +41,7 @@ class ReadyView(_ProbeView):
         """Check whether the node can serve requests."""
         state = services.ready()
         if state.ready:
-            return Response({"success": True, "ready": True})
+            return success(ready=True)
         reasons = state.reasons
         if not _sees_details(request):
             # Return only the kind of each reason. Anyone can request this path, and the full

@@ -250,11 +250,7 @@ def _subscription_metrics() -> Iterator[Metric]:
 
 
 def _runtime_metrics(vitals: Vitals) -> Iterator[Metric]:
-    from prometheus_client.core import (
-        CounterMetricFamily,
-        GaugeMetricFamily,
-        InfoMetricFamily,
-    )
+    from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, InfoMetricFamily
 
     yield CounterMetricFamily(
         "gossip_log_lines_dropped",

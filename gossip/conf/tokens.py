@@ -261,10 +261,7 @@ def _token(name: str, table: object) -> tuple[str, Rights]:
 
 def _listed(right: Right, given: object) -> tuple[str, ...]:
     if not (isinstance(given, list) and all(isinstance(each, str) for each in given)):
-        raise _Fault(
-            f'`{right}` must be a list of strings, such as ["shop"].',
-            right,
-        )
+        raise _Fault(f'`{right}` must be a list of strings, such as ["shop"].', right)
     try:
         return tuple(map(checked_name, given) if right == "tags" else given)
     except EntryFault:

@@ -26,12 +26,7 @@ MAX_NAMES: Final = 2_000
 """The number of members whose names are remembered, which is twice the size of a full cluster."""
 REPEAT_AFTER: Final = 30.0
 """Seconds after which a line about Redis is shown again, even if its text is the same."""
-_ONLY_FOR_DEBUGGING: Final = {
-    "node",
-    "database",
-    "running_as_worker",
-    "lease_taken",
-}
+_ONLY_FOR_DEBUGGING: Final = {"node", "database", "running_as_worker", "lease_taken"}
 """Routine startup events, which are shown only at the level `debug`."""
 _DIM: Final = "2"
 _COLORS: Final = {"INFO": "32", "WARNING": "33", "ERROR": "1;31", "CRITICAL": "1;31"}

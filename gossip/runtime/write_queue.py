@@ -24,13 +24,7 @@ import msgspec
 
 from gossip.core.effects import Reply
 from gossip.core.errors import WriteRefused, WriteUnanswered, WriteUnconfirmed
-from gossip.core.events import (
-    Copies,
-    KeyWrite,
-    RequestId,
-    WriteRequested,
-    batch_size,
-)
+from gossip.core.events import Copies, KeyWrite, RequestId, WriteRequested, batch_size
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
 

@@ -47,12 +47,8 @@ class NodeView(APIView):
 
     # Set these policies explicitly, so that the site's `REST_FRAMEWORK` defaults don't apply.
     authentication_classes = ()
-    permission_classes = ()
-    throttle_classes = ()
     parser_classes = ()
     renderer_classes = (JSONRenderer,)
-    content_negotiation_class = FirstRenderer
-    versioning_class = None
     # Exclude the node's views from any OpenAPI document that the site generates for its own API.
     schema = None
 

@@ -13,12 +13,7 @@ from gossip.management.cluster_keys import holders
 from gossip.management.tokens import new_token, token_name
 from gossip.stores.files import write_advice
 from gossip.stores.location import database_name
-from gossip.transfer.options import (
-    STDIO,
-    Options,
-    add_export_options,
-    add_import_options,
-)
+from gossip.transfer.options import STDIO, Options, add_export_options, add_import_options
 from gossip.utils.escaping import for_stream
 from gossip.utils.prefixes import warn_of_star
 

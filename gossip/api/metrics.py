@@ -4,31 +4,32 @@ This module keeps no counters of its own, but reads the values from the node and
 on each request. As Prometheus recommends, times are in seconds and memory sizes are in bytes.
 """
 
-from __future__ import annotations
-
 import functools
 import socket
 import sys
 import time
 import zlib
 from collections import Counter
-from typing import TYPE_CHECKING, Any, NamedTuple, get_args
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple, get_args
 
 from django.conf import settings
+from prometheus_client import GCCollector, ProcessCollector, generate_latest
+from prometheus_client.core import (
+    CollectorRegistry,
+    CounterMetricFamily,
+    GaugeMetricFamily,
+    HistogramMetricFamily,
+    InfoMetricFamily,
+    Metric,
+)
 
 from gossip import __version__, services
 from gossip.core.links import Encryption
-from gossip.core.stats import COUNTERS, MemberFilter
+from gossip.core.stats import COUNTERS, MemberFilter, MemberView, Overview
+from gossip.services import Distribution, Vitals
 from gossip.services.cluster import find_members
 from gossip.utils.stderr import STDERR
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from prometheus_client import CollectorRegistry, Metric
-
-    from gossip.core.stats import MemberView, Overview
-    from gossip.services import Distribution, Vitals
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 MAX_SILENT_SERIES = 100
@@ -42,15 +43,11 @@ _MAX_STARTS = 100
 """How many of the node's latest starts are checked for crashes. This keeps a scrape cheap."""
 _SERVER_COMMANDS = ("daphne.cli", "gossip.management.commands.rungossip")
 """The modules of the servers that never replace their own process, as gunicorn routinely does."""
-_LOADED_AT = time.time()
 
 
-async def exposition() -> bytes:
-    """Return the current metrics of the node and of this process."""
-    # Import `prometheus_client` lazily, so that nodes that are never scraped don't load it.
-    from prometheus_client import generate_latest
-
-    return generate_latest(await _read()) + generate_latest(_process_registry())
+async def exposition(serving_since: float) -> bytes:
+    """Return the metrics of the node, and of this process, which began at this Unix time."""
+    return generate_latest(await _read(serving_since)) + generate_latest(_process_registry())
 
 
 class _Snapshot(NamedTuple):
@@ -64,19 +61,20 @@ class _Snapshot(NamedTuple):
     connected: list[MemberView]
     vitals: Vitals
     crashes: int | None
+    serving_since: float
 
     def collect(self) -> Iterator[Metric]:
         yield from _node_metrics(self.overview, self.silent, self.connected)
         yield from _counter_metrics(self.overview)
         yield from _subscription_metrics()
         yield from _runtime_metrics(self.vitals)
-        yield from _restart_metrics(self.crashes)
+        yield from _restart_metrics(self.crashes, self.serving_since)
 
 
-async def _read() -> _Snapshot:
+async def _read(serving_since: float) -> _Snapshot:
     silent, connected = await find_members(_SILENT), await find_members(_CONNECTED)
     overview, vitals = await services.aoverview(), await services.avitals()
-    return _Snapshot(overview, silent, connected, vitals, await _recent_crashes())
+    return _Snapshot(overview, silent, connected, vitals, await _recent_crashes(), serving_since)
 
 
 async def _recent_crashes() -> int | None:
@@ -91,8 +89,6 @@ async def _recent_crashes() -> int | None:
 
 @functools.cache
 def _process_registry() -> CollectorRegistry:
-    from prometheus_client import CollectorRegistry, GCCollector, ProcessCollector
-
     registry = CollectorRegistry(auto_describe=False)
     ProcessCollector(registry=registry)
     GCCollector(registry=registry)
@@ -102,8 +98,6 @@ def _process_registry() -> CollectorRegistry:
 def _node_metrics(
     overview: Overview, silent_members: list[MemberView], connected: list[MemberView]
 ) -> Iterator[Metric]:
-    from prometheus_client.core import GaugeMetricFamily, InfoMetricFamily
-
     info = {"version": __version__, "node_id": overview.me.node_id, "region": overview.me.region}
     yield InfoMetricFamily("gossip_node", "The version, ID and region of this node.", info)
     by_status = {**overview.by_status, "absent": overview.absent}
@@ -216,8 +210,6 @@ def _node_metrics(
 
 
 def _counter_metrics(overview: Overview) -> Iterator[Metric]:
-    from prometheus_client.core import CounterMetricFamily
-
     counted = overview.stats
     for field, label in COUNTERS.items():
         name = field if field.startswith("gossip_") else f"gossip_{field}"
@@ -234,8 +226,6 @@ def _counter_metrics(overview: Overview) -> Iterator[Metric]:
 
 
 def _subscription_metrics() -> Iterator[Metric]:
-    from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
-
     for name, subject, counts in (
         ("watchers", "changes of data or members", services.watch_counts()),
         ("listeners", "application messages", services.listener_counts()),
@@ -250,8 +240,6 @@ def _subscription_metrics() -> Iterator[Metric]:
 
 
 def _runtime_metrics(vitals: Vitals) -> Iterator[Metric]:
-    from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, InfoMetricFamily
-
     yield CounterMetricFamily(
         "gossip_log_lines_dropped",
         "Log lines that this process dropped because its standard error wasn't being read.",
@@ -332,9 +320,7 @@ def _runtime_metrics(vitals: Vitals) -> Iterator[Metric]:
         yield InfoMetricFamily("gossip_worker", "The process that runs the node.", info)
 
 
-def _restart_metrics(crashes: int | None) -> Iterator[Metric]:
-    from prometheus_client.core import GaugeMetricFamily
-
+def _restart_metrics(crashes: int | None, serving_since: float) -> Iterator[Metric]:
     text = "Starts of the node in the last 30 minutes that didn't follow a clean shutdown."
     yield GaugeMetricFamily("gossip_recent_crashes", text, crashes)
     text = "Unix time at which this Daphne or rungossip process began to serve requests."
@@ -344,14 +330,12 @@ def _restart_metrics(crashes: int | None) -> Iterator[Metric]:
         # checksum distinguishes those whose address appears only on the command line.
         command = zlib.crc32(ascii(sys.argv[1:]).encode())
         server = f"{socket.gethostname()}:{settings.GOSSIP.port}/{command:08x}"
-        started.add_metric([server], _LOADED_AT)
+        started.add_metric([server], serving_since)
     yield started
 
 
 def _gauge_by(label: str, name: str, text: str, values: Mapping[Any, int]) -> Metric:
     """Return a gauge that has one series for each value of `label`."""
-    from prometheus_client.core import GaugeMetricFamily
-
     gauge = GaugeMetricFamily(name, text, labels=[label])
     for key, value in sorted(values.items()):
         gauge.add_metric([key], value)
@@ -359,8 +343,6 @@ def _gauge_by(label: str, name: str, text: str, values: Mapping[Any, int]) -> Me
 
 
 def _histogram(name: str, text: str, observed: Distribution) -> Metric:
-    from prometheus_client.core import HistogramMetricFamily
-
     bounds = [*map(str, observed.bounds), "+Inf"]
     buckets = list(zip(bounds, observed.counts, strict=True))
     return HistogramMetricFamily(name, text, buckets=buckets, sum_value=observed.sum)

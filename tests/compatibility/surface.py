@@ -236,7 +236,7 @@ def _metrics() -> Names:
     from gossip.testing import memory_node
 
     with memory_node():
-        text = asyncio.run(exposition()).decode()
+        text = asyncio.run(exposition(0.0)).decode()
     for name, kind in re.findall(r"^# TYPE (gossip\S+) (\S+)", text, re.MULTILINE):
         labelled = "".join(re.findall(rf"^{name}{{(.*)}}", text, re.MULTILINE))
         labels = dict.fromkeys(re.findall(r'(\w+)="', labelled), "label")

@@ -1,5 +1,6 @@
 """Liveness and readiness probes, `/metrics`, and the response to `/ws` without an upgrade."""
 
+import time
 from typing import Any, ClassVar
 
 from django.conf import settings
@@ -7,13 +8,14 @@ from django.http import HttpResponse, HttpResponseBase
 from rest_framework.request import Request
 
 from gossip import services
-from gossip.api import metrics
 from gossip.api.access_rules import AccessLevel, rights_in_probe
 from gossip.api.exceptions import RETRY_AFTER
 from gossip.api.responses import failure, json_text, success
 from gossip.api.views.base import NodeView
 from gossip.core.health import kind_of
 from gossip.utils.client_identity import Client
+
+_LOADED_AT = time.time()
 
 
 class _ProbeView(NodeView):
@@ -75,7 +77,10 @@ class MetricsView(NodeView):
 
     async def get(self, _request: Request) -> HttpResponse:
         """Get metrics for Prometheus."""
-        body = await metrics.exposition()
+        # Import this lazily, so that nodes that are never scraped don't load `prometheus_client`.
+        from gossip.api import metrics
+
+        body = await metrics.exposition(_LOADED_AT)
         length = {"Content-Length": str(len(body))}
         return HttpResponse(body, content_type=metrics.CONTENT_TYPE, headers=length)
 

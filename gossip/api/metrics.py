@@ -4,7 +4,6 @@ This module keeps no counters of its own, but reads the values from the node and
 on each request. As Prometheus recommends, times are in seconds and memory sizes are in bytes.
 """
 
-import functools
 import socket
 import sys
 import time
@@ -43,11 +42,18 @@ _MAX_STARTS = 100
 """How many of the node's latest starts are checked for crashes. This keeps a scrape cheap."""
 _SERVER_COMMANDS = ("daphne.cli", "gossip.management.commands.rungossip")
 """The modules of the servers that never replace their own process, as gunicorn routinely does."""
+_PROCESS = CollectorRegistry(auto_describe=False)
+"""The standard metrics of this process."""
+ProcessCollector(registry=_PROCESS)
+GCCollector(registry=_PROCESS)
 
 
 async def exposition(serving_since: float) -> bytes:
     """Return the metrics of the node, and of this process, which began at this Unix time."""
-    return generate_latest(await _read(serving_since)) + generate_latest(_process_registry())
+    silent, connected = await find_members(_SILENT), await find_members(_CONNECTED)
+    overview, vitals = await services.aoverview(), await services.avitals()
+    found = _Snapshot(overview, silent, connected, vitals, await _recent_crashes(), serving_since)
+    return generate_latest(found) + generate_latest(_PROCESS)
 
 
 class _Snapshot(NamedTuple):
@@ -71,12 +77,6 @@ class _Snapshot(NamedTuple):
         yield from _restart_metrics(self.crashes, self.serving_since)
 
 
-async def _read(serving_since: float) -> _Snapshot:
-    silent, connected = await find_members(_SILENT), await find_members(_CONNECTED)
-    overview, vitals = await services.aoverview(), await services.avitals()
-    return _Snapshot(overview, silent, connected, vitals, await _recent_crashes(), serving_since)
-
-
 async def _recent_crashes() -> int | None:
     """Count the node's recent crashes, or return None while no worker can provide the history."""
     try:
@@ -85,14 +85,6 @@ async def _recent_crashes() -> int | None:
         return None
     # The record of a start has a detail only if the previous run didn't shut down cleanly.
     return sum(time.time() - each.at / 1000 < _CRASH_WINDOW for each in starts if each.detail)
-
-
-@functools.cache
-def _process_registry() -> CollectorRegistry:
-    registry = CollectorRegistry(auto_describe=False)
-    ProcessCollector(registry=registry)
-    GCCollector(registry=registry)
-    return registry
 
 
 def _node_metrics(

@@ -17,6 +17,7 @@ from typing import Final
 from django.db import DatabaseError, connections
 from django.db.models import Exists, OuterRef, QuerySet
 
+from gossip.core.abbreviation import abbreviate
 from gossip.core.client_rules import QUOTA_TOO_SMALL
 from gossip.core.replica.entries import Entry
 from gossip.models import DamagedRow, EntryRow
@@ -201,5 +202,4 @@ def _unrepaired(keys: list[str]) -> str | None:
 
 def named(keys: list[str]) -> str:
     """List the first `MAX_LISTED_KEYS` keys for an error message, and count the others."""
-    more = f" and {len(keys) - MAX_LISTED_KEYS:,} more" if len(keys) > MAX_LISTED_KEYS else ""
-    return ", ".join(map(repr, keys[:MAX_LISTED_KEYS])) + more
+    return abbreviate(keys, most=MAX_LISTED_KEYS)

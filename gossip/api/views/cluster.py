@@ -191,18 +191,14 @@ async def _members(status: str, tags: Sequence[str]) -> list[MemberView]:
     members = await services.amembers(status, tag=tags)
     if status not in {"active", "all"}:
         return members
-    me = await _this_node()
+    overview = await services.aoverview()
+    me = MemberView(
+        record=overview.me, status="active", heartbeat_count=overview.heartbeats_sent, linked=False
+    )
     others = [member for member in members if member.record.node_id != me.record.node_id]
     # Put this node first, but leave it out if it doesn't have the requested tags. When `tags` is
     # given, `members` contains this node only if it has them.
     return others if tags and len(others) == len(members) else [me, *others]
-
-
-async def _this_node() -> MemberView:
-    overview = await services.aoverview()
-    return MemberView(
-        record=overview.me, status="active", heartbeat_count=overview.heartbeats_sent, linked=False
-    )
 
 
 def _without_keys(reason: str) -> str:

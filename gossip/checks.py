@@ -420,6 +420,7 @@ def layer_timeouts(**_: Any) -> list[CheckMessage]:
     messages: list[CheckMessage] = []
     for alias, layer in getattr(settings, "CHANNEL_LAYERS", {}).items():
         backend = _class(layer.get("BACKEND", ""))
+        # The duration of the blocking reads is available only from the layer itself.
         if (blocks := getattr(backend, "brpop_timeout", None)) is None:
             continue
         hint = (

@@ -125,6 +125,7 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
         if not _needs_decoding(key, data):
             return _plain_value(key, data)
         try:
+            # Use constance's undocumented `codecs`, so that values are encoded as in its backends.
             return codecs.loads(data)
         except Exception as error:  # noqa: BLE001  # the site's own decoders may raise anything
             if self._logged.get(key) != data:

@@ -51,6 +51,7 @@ class EntryList(ChangeList):
             )
             prefixes = [literal(self.query)]
         # Either a sidebar filter or a subclass's `get_queryset()` may have restricted the rows.
+        # An unfiltered list can read its keys straight from the index.
         is_filtered = self.queryset.query.has_filters()
         descending = self.get_ordering(request, self.queryset)[0] == "-key"
         keys = changelist.first_keys(

@@ -145,6 +145,7 @@ class GossipAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generic at
             allowed
             and match is not None
             and (match.url_name, match.kwargs) in pages
+            # Show the warning only to a user who may use one of the app's pages.
             and any(self.get_model_perms(request).values())
             and not hasattr(request, "gossip_health_checked")
         ):

@@ -184,6 +184,7 @@ class MemoryListAdmin(ReadOnlyAdmin):
         if words := literal(request.GET.get("q", "")).casefold().split():
             texts = ((item, "\n".join(self.searched_texts(item)).casefold()) for item in items)
             items = [item for item, text in texts if all(word in text for word in words)]
+        # Django passes the requested order only as part of the queryset.
         # Sorting is stable, so apply the least significant column first.
         for order in map(str, reversed(queryset.query.order_by)):
             if key := self.sort_keys.get(order.removeprefix("-")):

@@ -147,6 +147,7 @@ def is_allowed_host(host: str | None, node: NodeSettings, *, proxied: bool = Fal
     listed = _listed_hosts(node)
     if (proxied or "*" in listed) and node.answers_to(named[1]):
         return True
+    # Use Django's undocumented function, so that the patterns match in the same way as in Django.
     return validate_host(named[1].lower().removesuffix("."), set(listed) - {"*"})
 
 

@@ -162,6 +162,7 @@ def refuse_lost_key(request: HttpRequest) -> None:
 def _raw_path(request: HttpRequest) -> bytes:
     """Return the path as the client sent it, or empty bytes if the server doesn't report it."""
     if hasattr(request, "scope"):
+        # `request.path` is already decoded, so only the ASGI scope has the original bytes.
         return request.scope.get("raw_path") or b""
     # WSGI has no standard name for it. uWSGI, mod_wsgi and Waitress use one, gunicorn the other.
     target: str = request.META.get("REQUEST_URI") or request.META.get("RAW_URI", "")

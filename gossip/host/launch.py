@@ -144,11 +144,13 @@ def launch(argv: Sequence[str] | None = None) -> Launch:
     match words:
         case ["runserver" | "rungossip" as command, *arguments]:
             return Launch(command, arguments)
+    # Daphne doesn't tell an application which server runs it, so look for its command's module.
     # The name of the program isn't reliable, because Daphne can also be started by a script.
     return Launch("daphne", words) if "daphne.cli" in sys.modules else Launch("other")
 
 
 def _parse_daphne(arguments: Sequence[str]) -> tuple[dict[str, str], dict[str, str]]:
+    # Use Daphne's own parser, because Daphne doesn't tell an application where it listens.
     from daphne.cli import DEFAULT_HOST, DEFAULT_PORT, CommandLineInterface
 
     options = CommandLineInterface().parser.parse_args(list(arguments))
@@ -161,6 +163,8 @@ def _parse_daphne(arguments: Sequence[str]) -> tuple[dict[str, str], dict[str, s
 
 
 def _parse_runserver(arguments: Sequence[str]) -> tuple[dict[str, str], dict[str, str]]:
+    # The settings need the address before Django has parsed the command line, so parse it here by
+    # the same rules.
     from django.core.management.commands.runserver import Command, naiveip_re
 
     positional = [

@@ -91,6 +91,7 @@ class Lookup(registry.Fallback):
         if (own := registry.development()) is not None:
             return own
         node = self._connected.get(os.getpid())
+        # Check `apps_ready`, because reads and writes are possible before `apps.ready` is true.
         if node is None and apps.apps_ready and can_have_threads():
             node = self._connected[os.getpid()] = _project_node()
         return node if node is not None and node.client.connected else None

@@ -111,6 +111,7 @@ def go_offline() -> None:
     with closing(sqlite3.connect(copy / SQLITE_FILE)) as database, database:
         # Delete the stored members, or the node would connect to them when it starts.
         database.execute("DELETE FROM gossip_peer")
+    # Point the database at the copy. Django has no public way to change a database's settings.
     connections.settings[node.database_alias]["NAME"] = copy / SQLITE_FILE
     settings.GOSSIP = dataclasses.replace(
         node,

@@ -59,6 +59,8 @@ class _Commands(ManagementUtility):
     runs_owners_code = False
 
     def fetch_command(self, subcommand: str) -> BaseCommand:
+        # Our commands can't be in `management/commands/`, because they would then replace Django's
+        # commands in every site that installs our app.
         if subcommand in HARMS and _shares_database():
             _print_stderr(HARMS[subcommand])
         if subcommand == "makemigrations" and _shares_database():

@@ -105,6 +105,7 @@ def _rules() -> Iterator[str]:
 
 
 def _given(*prefixes: str) -> list[str]:
+    # Only `is_overridden` shows whether the project has changed a setting of Django's middleware.
     names = (name for name in dir(global_settings) if name.startswith(prefixes))
     return list(filter(settings.is_overridden, names))  # type: ignore[misc]  # not in the stubs
 

@@ -145,6 +145,7 @@ class Transactions:
     def _connect(self) -> None:
         connection = connections[self._alias]
         if connection.connection is None:
+            # We manage this connection ourselves, because it is outside Django's request cycle.
             connection.ensure_connection()
             driver: Any = connection.connection
             if connection.vendor == "sqlite":

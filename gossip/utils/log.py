@@ -49,6 +49,7 @@ class _Logger:
     """
 
     def __getattr__(self, name: str) -> Any:
+        # A site might not have structlog installed, so use it only if it is already loaded.
         if "structlog" in sys.modules:
             import structlog
 

@@ -86,7 +86,12 @@ class Connections(_Closable):
             http.close()
 
     def _trace_request(self, request: httpx.Request) -> None:
-        """Track the socket of the connection that this request opens, if it opens one."""
+        """Track the socket of the connection that this request opens, if it opens one.
+
+        Only httpcore's `trace` events reveal the socket, and their names may change in any release.
+        After an unknown event, the client assumes that the request was sent, so an interrupted
+        write has the effect `unknown`.
+        """
         current: socket.socket | None = None
         duplicates: list[socket.socket] = []
 

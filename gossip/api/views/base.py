@@ -86,6 +86,7 @@ class NodeView(APIView):
     async def dispatch(  # type: ignore[override]  # Django awaits the views of a class like this
         self, request: HttpRequest, *args: Any, **kwargs: Any
     ) -> HttpResponseBase:
+        # DRF can't dispatch async views, so this method replaces its `dispatch`.
         self.request = self.initialize_request(request, *args, **kwargs)
         try:
             handler: Handler = getattr(self, (request.method or "").lower())

@@ -64,6 +64,7 @@ def install() -> None:
     # 0.0.0.0 while the node reads `HOST=127.0.0.1` and trusts the callers that look local.
     if launch().address:
         prepare()
+    # Replace the server, because Daphne has no options for the limits that `GuardedServer` adds.
     CommandLineInterface.server_class = GuardedServer
 
 

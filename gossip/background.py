@@ -44,6 +44,10 @@ def run_in_background(job: J) -> J:
     If the job raises an exception, `job_failed` is logged and the job is restarted after a delay
     that doubles from 1 second up to 60 seconds. A job that returns isn't restarted.
 
+    Broken database connections are closed before a restart, so the job recovers after the database
+    has restarted. If your job catches database errors itself, call
+    `await sync_to_async(django.db.close_old_connections)()` before it tries again.
+
     Args:
         job: An `async def` function that takes no arguments.
 

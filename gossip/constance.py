@@ -55,6 +55,19 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
 
     Errors from `gossip.services` reach the caller, with one exception. While a management command
     is loading, a read returns the setting's default if the node is unavailable.
+
+    Besides the differences in docs/django/constance.md, the backend differs from constance's
+    database backend in these details:
+
+    - Saving a value that constance can't decode, such as a dictionary with the key `"__type__"`,
+      raises `EntryFault`. The database backend saves it, and later reads raise an exception.
+    - Reading a setting that was never saved stores nothing, and doesn't send `config_updated`. The
+      default keeps its type, so a tuple doesn't become a list.
+    - When you save a setting that has no value yet, the `old_value` of `config_updated` is the
+      default instead of `None`.
+    - `manage.py constance remove_stale_keys` looks only at constance's table, so the keys of
+      removed settings remain. Delete them on the admin's Entries page.
+    - After you assign `None`, the result of `get_values()` contains the default instead of `None`.
     """
 
     def __init__(self) -> None:

@@ -1,7 +1,7 @@
 """Django settings for a standalone node. You can edit them: see docs/django/extend.md.
 
-docs/reference/project.md explains each difference from Django's project template. The node's own
-settings are environment variables, which are read once, below.
+The comments here and docs/reference/project.md explain each difference from Django's project
+template. The node's own settings are environment variables, which are read once, below.
 """
 
 import os
@@ -21,6 +21,8 @@ from gossip.core.errors import ConfigurationError
 
 BASE_DIR = Path(__file__).resolve().parent.parent
 
+# To read a `.env` file, call python-dotenv's `load_dotenv()` here. Set PORT and HOST in the shell,
+# and not in that file, because `runserver` and Daphne choose their address before this code runs.
 try:
     GOSSIP = load(os.environ, Path.cwd())
     # If the current directory has no manage.py, the default data directory is in ~/.local/state.
@@ -35,6 +37,7 @@ except ConfigurationError as error:
 # The "gossip" cache stores its values in the cluster. The "node" cache and the channel layer use
 # Redis if GOSSIP_REDIS_URL is set. Otherwise they use local memory, as the "default" cache does.
 CACHES = caches_of(GOSSIP)
+# The node publishes changes here for your consumers. See docs/django/consumers.md.
 CHANNEL_LAYERS = {"default": channel_layer_of(GOSSIP)}
 
 DEBUG = False
@@ -43,7 +46,7 @@ DEBUG = False
 SECRET_KEY = SimpleLazyObject(lambda: secret_key(in_force.GOSSIP))
 # Despite the "*", the node accepts only IP addresses, localhost, the hosts of its public URLs and
 # GOSSIP_ALLOWED_HOSTS. Health checks and /ws are exempt. Other packages treat "*" as allowing every
-# host.
+# host. If you remove the "*", the node accepts only the hosts that you list.
 ALLOWED_HOSTS = ["*"]
 
 # Before you add an app, copy the first code block of docs/django/extend.md to the end of this file.
@@ -62,9 +65,13 @@ INSTALLED_APPS = [
     "drf_spectacular_sidecar",
 ]
 
-# Middleware that you add also applies to the node's views, but not to static files or WebSockets.
-# Use a cluster key or a members file to stop others from joining at /ws, where they could read and
-# write all keys.
+# Middleware that you add also applies to the node's views. It doesn't see static files, WebSockets
+# (including /ws), CORS preflight requests for GOSSIP_CORS_ORIGINS, or requests that the node
+# rejects because of their Host header, client address or size.
+#
+# `HostCheck` rejects unknown hosts with a JSON error, which prevents DNS rebinding attacks. If you
+# define X_FRAME_OPTIONS, or any setting that starts with SECURE_, the node's views send Django's
+# security headers too.
 MIDDLEWARE = [
     "gossip.api.middleware.HostCheck",
     "django.middleware.security.SecurityMiddleware",
@@ -79,12 +86,22 @@ MIDDLEWARE = [
 # Authentication, permission and throttle classes that you set here also apply to the node's views,
 # in addition to its tokens. They don't protect /ws, or public views such as /healthz and /readyz.
 # To treat a node token as an authenticated user in the node's views (but not in yours), add
-# "gossip.api.authentication.NodeToken".
+# "gossip.api.authentication.NodeToken". You can combine it with other classes that read the
+# Authorization header, such as JWT authentication.
+#
+# Your versioning, renderer and content negotiation classes don't apply to the node's views. There,
+# `request.version` and `request.versioning_scheme` are always None, and
+# `request.accepted_renderer.format` is "json". If one of your permission classes checks the
+# version, make it accept None.
 REST_FRAMEWORK: dict[str, Any] = {}
 
 ROOT_URLCONF = "gossipnode.urls"
+# The project has no wsgi.py, because nodes communicate over WebSockets. Add your Channels consumers
+# to gossipnode/routing.py.
 ASGI_APPLICATION = "gossipnode.asgi.application"
 
+# Django searches gossipnode/templates first. To customize the admin's base_site.html, edit the copy
+# in that directory.
 TEMPLATES = [
     {
         "BACKEND": "django.template.backends.django.DjangoTemplates",
@@ -106,13 +123,20 @@ DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 
 # Browsers share cookies between ports, so nodes on one host need different cookie names. The names
 # contain the public URL's port, if it has one, because that is the same in all its processes.
+# If your JavaScript reads the `csrftoken` cookie, set CSRF_COOKIE_NAME = "csrftoken". For a login
+# to be valid on several servers, give SESSION_COOKIE_NAME a fixed value too.
 _PUBLIC_PORT = urlsplit(GOSSIP.public_url).port or "public"
 SESSION_COOKIE_NAME = f"gossip_session_{_PUBLIC_PORT}"
+# Sessions are stored in the `default` database, and each login deletes the expired ones. If your
+# apps create sessions for visitors who don't log in, run `manage.py clearsessions` regularly.
 SESSION_COOKIE_AGE = 12 * 3600
+# SESSION_COOKIE_PATH, CSRF_COOKIE_PATH, CSRF_TRUSTED_ORIGINS and STATIC_URL are derived from
+# PUBLIC_URL, so that the admin works behind a proxy.
 SESSION_COOKIE_PATH = f"{GOSSIP.path_prefix}/"
 CSRF_COOKIE_NAME = f"gossip_csrf_{_PUBLIC_PORT}"
 CSRF_COOKIE_PATH = SESSION_COOKIE_PATH
 CSRF_TRUSTED_ORIGINS = [GOSSIP.public_origin]
+# This view returns a plain text page that lists common proxy mistakes, or your 403_csrf.html.
 CSRF_FAILURE_VIEW = "gossip.admin.auth.form_refused"
 # If the public URL uses HTTPS, browsers must never send these cookies over plain HTTP.
 SESSION_COOKIE_SECURE = CSRF_COOKIE_SECURE = GOSSIP.public_url.startswith("https:")
@@ -122,13 +146,17 @@ AUTH_PASSWORD_VALIDATORS = [
     {"NAME": "django.contrib.auth.password_validation.CommonPasswordValidator"},
     {"NAME": "django.contrib.auth.password_validation.NumericPasswordValidator"},
 ]
+# The project has no other login page. Only staff users can log in there.
 LOGIN_URL = "admin:login"
 
 LANGUAGE_CODE = "en-us"
 TIME_ZONE = "UTC"
+# Translation is off, because clients compare the API's error messages with English text. As a
+# result, LANGUAGE_CODE has no effect. Turn it on only if your pages need translations.
 USE_I18N = False
 USE_TZ = True
 
+# A proxy usually provides what these checks ask for.
 SILENCED_SYSTEM_CHECKS = [
     "security.W004",  # HSTS
     "security.W008",  # HTTPS redirect. If a proxy terminates TLS, configure both there.

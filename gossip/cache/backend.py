@@ -39,6 +39,19 @@ class GossipCache(BaseCache):
 
     Reads and writes can raise the exceptions of `gossip.services`. If neither the node nor its
     database can answer a read, the read raises an exception instead of reporting a cache miss.
+
+    These details differ from Django's own backends, besides those in docs/reference/cache.md:
+
+    - A large float that wouldn't be equal when you read it back, such as `2.0**60`, raises
+      `TypeError`.
+    - If another process on the same node changes the key during `add()`, `incr()`, `touch()` or a
+      similar call, the method retries. After about four seconds of continuous conflicts, it raises
+      `WriteRefused`.
+    - `set_many()` always returns an empty list, because a failure raises an exception.
+    - If too few nodes confirm a batch, `set_many()`, `delete_many()` and `clear()` write the
+      remaining batches before they raise `WriteUnconfirmed`.
+    - `incr_version()` and `decr_version()` write the value under the new version first, and then
+      delete the old version.
     """
 
     def __init__(self, _location: str, params: dict[str, Any]) -> None:
@@ -150,6 +163,10 @@ class GossipCache(BaseCache):
 
         The deletes replicate to the other nodes. A key can survive if it hasn't reached this node
         yet, or if it is written during the call.
+
+        The keys that a `KEY_FUNCTION` returns must start with `KEY_PREFIX`, followed by a slash or
+        a colon. If the function uses a colon, as Django's default function does, this method
+        deletes the keys that start with `shop:` instead of `shop/`.
         """
         prefix = self._namespace()
         dispatch.refuse_own_loop(dispatch.running_node(), "aclear")

@@ -63,6 +63,12 @@ async def entries_group() -> str:
       expires.
     - `origin`: The ID of the node where the write was made.
 
+    Call `group_add()` again in the handler, which runs at least every 30 seconds.
+    `InMemoryChannelLayer` and `RedisChannelLayer` remove a consumer from a group after
+    `group_expiry` seconds, which is one day by default. The in-memory layer also removes a consumer
+    that leaves a message unread for `expiry` seconds. `RedisPubSubChannelLayer` never removes
+    consumers, but if a consumer stops reading, that layer queues its messages without any limit.
+
     Returns:
         The name to pass to the channel layer's `group_add()`.
 
@@ -74,6 +80,15 @@ async def entries_group() -> str:
         In a consumer's `connect()` method::
 
             await self.channel_layer.group_add(await layer.entries_group(), self.channel_name)
+
+        The handler then receives a dictionary like this one::
+
+            {
+                "type": "gossip.entries",
+                "stream": "4f85c4b31c38e0d3",
+                "number": 3,
+                "changes": '[{"kind":"data_set","key":"flags/sale","value":true,…}]',
+            }
     """
     return await _group(ENTRIES)
 
@@ -118,6 +133,12 @@ async def messages_group() -> str:
     - `value`: The message's content.
     - `to`: The ID of the recipient, or `null` if the message was sent to all nodes.
     - `reply`: The topic to send a reply to, or `null` if the sender doesn't expect a reply.
+
+    To reply to an item, call `await services.asend(item["reply"], value, to=item["from"])`. Replies
+    are never published to the channel layer.
+
+    Unlike keys, lost application messages can't be read again. When `Position.missed` returns
+    `True` for this group, you should still process the items that did arrive.
 
     Returns:
         The name to pass to the channel layer's `group_add()`.

@@ -1,7 +1,15 @@
 """Limits the number of admin and API requests in Django's middleware.
 
 Each of these requests uses a thread, and may use a database connection. Requests for the project's
-own views aren't limited.
+own views aren't limited. The `queue` field of a warning names one of these queues:
+
+| queue | requests | how many run concurrently |
+|---|---|---|
+| `users` | requests to the node's views that may need to look up a user in the database | 16 |
+| `clients` | all other requests to the node's views | 16 |
+| `probes` | `/healthz` and `/readyz` | 16 |
+| `admin` | admin pages | 16 |
+| `login` | the admin's login page | 4 |
 
 A request takes a *turn*, which is a slot in its queue, once its body has arrived. It releases the
 slot when its response starts, so slow clients don't occupy slots. A request also releases its slot

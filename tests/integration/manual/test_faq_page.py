@@ -140,12 +140,17 @@ def test_defaults_script_keeps_changed_values_and_restores_deleted_keys(
     )
 
 
-def test_ttl_example_extends_expiry_and_keeps_value(site: Site) -> None:
+def test_conditional_write_example_keeps_expiry(site: Site) -> None:
     section = text_of(STATE).split("## Make a key expire (TTL)")[1].partition("\n## ")[0]
     typed = re.findall(r"^>>> (.*)$", section, re.MULTILINE)
-    check = "entry = services.get(entry.key); print(entry.data, entry.expires_at - entry.timestamp)"
+    typed.insert(-1, "old = entry")
+    # The expiry moves by the time between computing the `ttl` and storing the write.
+    check = """
+new = services.get(old.key)
+print(new.value, abs(new.expires_at - old.expires_at) <= new.timestamp - old.timestamp + 2)
+"""
     site.start_worker()
-    site.python("\n".join([*typed, check]), prints="Back soon 3600000")
+    site.python("\n".join([*typed, check]), prints="Back at noon True")
 
 
 def test_frozen_clock_example_passes(site: Site) -> None:

@@ -13,7 +13,7 @@ import pytest
 
 from tests.support.child_process import ROOT, run_command
 from tests.support.clients.admin_browser import Browser
-from tests.support.docs.manual import commands, python_files, text_of
+from tests.support.docs.manual import commands, text_of
 from tests.support.network.ports import free_port
 from tests.support.nodes.earlier_releases import checkout
 from tests.support.nodes.node_process import Launch, NodeProcess
@@ -31,7 +31,8 @@ from tests.support.sites.shop_project import (
 from tests.support.sites.temporary_projects import Checkout
 from tests.support.waiting import eventually
 
-[DROP] = python_files(GUIDE, "drop.py")
+DROP_FILE = "docs/django/drop.py"
+DROP = text_of(DROP_FILE)
 BACK_UP, COPY, EXPORT, IMPORT = (each.text for each in commands(GUIDE))
 OWN_FILE = "DATABASES['default']['NAME'] = BASE_DIR / 'mine.db'"
 IGNORED_ALIAS = "DATABASES['gossip'] = DATABASES['default'] | {'NAME': BASE_DIR / 'other.db'}"
@@ -128,7 +129,7 @@ def test_documented_procedure_restores_rows_from_backup_after_disk_loss(tmp_path
         assert httpx.delete(
             f"http://localhost:{peer.port}/gossip/data/gone", trust_env=False
         ).is_success
-        shop.add({SETTINGS: SEPARATE, "drop.py": DROP})
+        shop.add({SETTINGS: SEPARATE, DROP_FILE: DROP})
         shutil.copy(shop.cwd / "backups/monday/gossip.sqlite3", shop.cwd / "db.sqlite3")
         # `drop.py` refuses to run. The node still has its data directory, so the user could be in
         # the middle of moving the keys to the new database.

@@ -1,6 +1,7 @@
 """Runs the same generated operations against constance's database backend and gossipnode's.
 
-It fails at the first difference that docs/django/constance.md doesn't list. Run it in a site that
+It fails at the first difference that neither docs/django/constance.md nor `GossipBackend` lists.
+Run it in a site that
 has constance and a node:
 
     python -m tests.support.sites.constance_comparison SEEDS STEPS

@@ -7,6 +7,9 @@ detect failures only by missing heartbeats. Native nodes also probe each other, 
 Sending all heartbeats together would fill a slow uplink for seconds. Our acks would wait behind
 them, and peers would suspect this node. So the interval is divided into time slots, and each native
 peer is assigned to one slot for as long as its link is open.
+
+A peer's descriptor may show that the peer sends heartbeats less often than this node. The node then
+sends a `ping` along with each heartbeat, and counts the peer's `ack` as a heartbeat.
 """
 
 from collections import Counter

@@ -6,7 +6,9 @@ the messages that they expect: a `join`, heartbeats, and peer lists (`peer_disco
 handles their data, and `relay` forwards updates and heartbeats.
 
 A TypeScript node describes itself in a `join`, but only on connections that it opened. If we opened
-the connection, we request the same information over HTTP.
+the connection, we request the same information over HTTP, with `GET /gossip/peers?tag=legacy-node`.
+A legacy node ignores the `tag` filter, and returns itself as the first item. A native node applies
+the filter, and returns no members.
 
 A TypeScript node sends on only one connection for each endpoint. When a connection that it opened
 closes, it stops sending to that endpoint, even if another connection is open. So we respond to its

@@ -14,6 +14,10 @@ takes over when its own turn comes. Each frame from a legacy node includes the n
 that it has applied. A native node skips its turn if that number hasn't changed since its last
 download. Building a response costs a legacy node several times the response's size in memory, so
 turns are longer if the data is large.
+
+Time since 1970 is divided into turns. With n native nodes sorted by ID, turn t belongs to node
+number t mod n. If the response to `GET /gossip/state` is larger than 1 MiB, the turns last 48
+seconds, and only bridges take part.
 """
 
 from collections.abc import Callable, Iterable, Iterator

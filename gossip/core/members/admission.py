@@ -77,7 +77,8 @@ _NONCE_SIZE = 32
 _JOINS_AGAIN = "again-"
 """The prefix of our nonce, which announces that we will repeat our `join` after authenticating.
 
-Release 0.13.0 needs it. Otherwise, it accepts the first, unencrypted `join` in `accept` mode.
+Release 0.13.0 needs it. Otherwise, it accepts the first, unencrypted `join` in `accept` mode. The
+proofs cover the nonce, so an attacker can't remove the prefix.
 """
 
 

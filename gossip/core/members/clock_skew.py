@@ -13,6 +13,9 @@ previous one proves that the peer's clock was set back. Such a reading takes eff
 A node whose clock is behind timestamps its writes with the majority's time instead. A node whose
 clock is ahead hides expiring keys from its own readers too early. It doesn't delete those keys, and
 it uses the majority's time to check the conditions of writes.
+
+The *confirmed time* is the earlier of the majority's time and the node's own time. Nodes use it to
+decide when to discard tombstones, and when to forget members that have failed.
 """
 
 from collections.abc import Iterator

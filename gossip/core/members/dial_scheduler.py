@@ -14,6 +14,10 @@ a `DialTarget`, whose source determines how long we keep trying:
   its address until the member is forgotten.
 - A new node dials its own URL if that is its only bootstrap URL. It tries once, unless another node
   answers there and one of the two rejects the other.
+
+Nodes never connect to link-local, multicast or cloud metadata addresses. They connect to a loopback
+address only if the operator supplied it, or if they learned it from a peer that is itself on a
+loopback address.
 """
 
 from collections.abc import Iterable

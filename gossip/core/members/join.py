@@ -9,6 +9,9 @@ If many nodes join through one bootstrap peer, sending the whole table to each w
 quadratic cost. A node with too many connections (a *crowded* node) therefore sends only a dozen
 rows after its `join`, and closes the connection. The new node downloads the rest from those
 members.
+
+Without authentication, a `join` that we send to a known member's URL names that member in `to`.
+This keeps two clusters from merging when an unrelated node takes over a former member's port.
 """
 
 from collections.abc import Callable

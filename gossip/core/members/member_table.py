@@ -28,6 +28,10 @@ apply to a `FORGOTTEN` verdict.
 A node that may be behind a partition backdates its verdicts, so that they count as late even if the
 partition heals immediately.
 
+A node counts as possibly behind a partition if a helper didn't acknowledge the indirect probe, if
+the node couldn't ask every member to help, if a connection attempt failed without being refused, or
+if the operator's `suspicion_timeout` ran out.
+
     Das, Gupta, Motivala: SWIM (2002), section 4.2, for suspicion, refutation and incarnations.
 """
 

@@ -18,6 +18,10 @@ node to other members, and disconnects it (see `join`). A node that exceeds its 
 limit may also close a connection that hasn't joined yet (see `make_room`).
 
 `Topology` collects the peers' connection lists, so that the overlay can be drawn as a graph.
+
+There are two exceptions to closing surplus connections. A node that accepts connections doesn't
+close its connections to members that accept none. A new node keeps all of its connections until it
+has found the data or bootstrapped the cluster.
 """
 
 from collections.abc import Collection, Iterator

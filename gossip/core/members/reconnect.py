@@ -3,6 +3,10 @@
 When the last connection to a member breaks, we reconnect after a short random delay. A failed
 attempt is evidence that the member has failed. `Overlay` also connects to random members from time
 to time, so that members without a connection to us are checked too.
+
+We suspect the member after one connection attempt is refused, or after two attempts go unanswered.
+We also suspect it if a different node now responds at its address. If other nodes then forward a
+refutation, the member is alive but unreachable from here (see `witnesses`).
 """
 
 from collections.abc import Iterator

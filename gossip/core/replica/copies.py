@@ -15,6 +15,13 @@ replicates normally.
 
 A write that changes nothing on this node, such as a repeated import, depends on the key's existing
 entry. That entry may not be on any disk yet, so it is committed and copied instead of a new entry.
+
+The writer counts a peer as one copy when the peer has confirmed every `keep` for that write. All of
+these confirmations must arrive on the same connection, so the writer starts again if the connection
+is replaced.
+
+If the client asks for `copies="all"`, the writer waits for every native member that was active,
+suspected or lost when the write began. It stops waiting for a member that leaves the cluster.
 """
 
 from collections.abc import Callable, Iterable, Iterator

@@ -4,6 +4,10 @@ A *run* is the lifetime of one process of a member, identified by `started` in t
 Sequence numbers start again with each run. A process that crashes can't tell us its last sequence
 number, so we normally report a gap when a member restarts or is removed from the member table. That
 gap is omitted if the member left the cluster and closed its link to us cleanly.
+
+A node that has just started doesn't wait for frames from before its start. The `idle` field shows
+how long ago the previous frame was sent. If that is longer than the node has been running, the node
+skips all earlier frames.
 """
 
 import re

@@ -10,8 +10,16 @@ partition may outlast all of them, but then one side suspects the other. We ther
 trailers again when a member that may have missed them comes back, or when we refute a suspicion
 about this node.
 
+The timed trailers follow 1, 4 and 16 seconds after the last message. A trailer is also sent on a
+new connection, and before shutting down.
+
 Streams that contain only replies have no timed trailers, because gaps aren't reported to the sender
 of a query.
+
+To prevent replay attacks, a receiver ignores the items of a signed frame that was sent before its
+own process started. This check relies on the clocks: if the sender's majority time is ahead of the
+receiver's, a restart that takes less time than the difference can still let a forwarded frame
+arrive twice.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

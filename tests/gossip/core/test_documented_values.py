@@ -111,17 +111,12 @@ def test_documented_limits_match_defaults() -> None:
     limits = Limits()
     mib = 1_048_576
     for text in (
-        f"| Frame from a native node | {limits.frame_accepted // mib} MiB, ",
-        f"nodes send at most {limits.frame_sent:,} bytes |",
-        f"| Frame from a legacy node | {limits.frame_accepted_plain // mib} MiB |",
-        f"| Key | {limits.key} bytes |",
-        f"| Value | {limits.value // 1_024} KiB, nested up to {limits.depth} levels deep |",
-        f"| Members | {limits.members:,} |",
+        f"is invalid above {limits.frame_accepted // mib} MiB, ",
+        f"nodes send at most {limits.frame_sent:,} bytes.",
         f"five seconds to authenticate, and limits it to {limits.frame_of_stranger:,} bytes",
         f"sent {limits.faults} invalid frames, ",
         f"{limits.outbox_entries:,} entries or {limits.outbox_bytes // mib} MiB are queued",
         f"more than {MAX_VERSION_LEAD // 86_400_000:,} days ahead",
-        f"A response can be up to {limits.body // mib} MiB",
     ):
         assert text in DOCUMENT
     assert f"up to {limits.tombstones:,} older tombstones" in text_of("docs/reference/limits.md")

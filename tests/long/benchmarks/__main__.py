@@ -11,6 +11,7 @@ import traceback
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from gossip.version import __version__
 from tests.long.benchmarks import (
     caches,
     cold_start,
@@ -91,7 +92,10 @@ def main() -> None:
         signal.signal(signal.SIGHUP, signal.default_int_handler)
     print(f"Revision {revision}; {machine.describe()}{serf_version}.\n")
     if options.write:
-        origin = f"Measured with `make bench` on: {machine.identify()}{serf_version}.\n"
+        origin = (
+            f"Version {__version__} (revision {revision}), measured with `make bench` on:"
+            f" {machine.identify()}{serf_version}.\n"
+        )
         missing = write(options.write, options.cases, origin)
     else:
         names = options.cases or list(CASES)

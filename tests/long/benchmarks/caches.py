@@ -34,7 +34,7 @@ _GETS = f"Mean of {CALLS:,} `get()` calls per request."
 _SETS = f"Mean of {CALLS // 20} `set()` calls per request."
 CASE = Case(
     "Django's cache API under ASGI",
-    "This benchmark compares gossipnode's cache backend, [`GossipCache`](../reference/cache.md),"
+    "This benchmark compares gossipnode's cache backend, `GossipCache`,"
     " with Django's `RedisCache`. A synchronous view reads and writes one small value. The view"
     " runs under uvicorn, in the same process as the node. `RedisCache` has its default"
     " settings, and connects over TCP to Valkey (a Redis-compatible server) on 127.0.0.1."

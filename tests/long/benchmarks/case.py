@@ -1,4 +1,4 @@
-"""Defines a benchmark case: a function that measures, and the text of its manual section."""
+"""Defines a benchmark case: a function that measures, and the text that describes its results."""
 
 import math
 from collections.abc import Callable, Mapping, Sequence

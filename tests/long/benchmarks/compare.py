@@ -5,8 +5,8 @@ alternate between the clusters, so that a busy machine slows both equally. Each 
 of this checkout's median cost to the other's. The requirements of both checkouts must be installed
 for this interpreter.
 
-With `--nodes`, the clusters have that many nodes, and the benchmark measures idle time, tag
-changes, writes and crashes instead.
+With `--nodes`, the clusters have that many nodes, and the benchmark measures idle time and
+memory, tag changes, frozen nodes, writes and crashes instead.
 """
 
 import argparse
@@ -23,7 +23,7 @@ from statistics import median
 from tests.long.benchmarks import many, three_nodes
 from tests.long.benchmarks.case import Unit
 from tests.long.benchmarks.contenders import watched
-from tests.long.benchmarks.nodes import cluster, cpu
+from tests.long.benchmarks.nodes import REST, cluster, cpu
 from tests.long.benchmarks.three_nodes import Cost
 from tests.support.nodes.cluster import Cluster
 from tests.support.nodes.node_process import ROOT
@@ -65,7 +65,7 @@ def compare(other: Path, keys: int, rounds: int) -> None:
 
 
 def compare_spreading(other: Path, size: int, rounds: int) -> None:
-    """Compare the cost of tag changes, writes and crashes in a cluster of each checkout."""
+    """Compare the cost of tag changes, failures and writes in a cluster of each checkout."""
     with (
         many.started(size, 10, other) as (theirs, _),
         many.started(size, 10, ROOT) as (ours, _),
@@ -75,6 +75,8 @@ def compare_spreading(other: Path, size: int, rounds: int) -> None:
         pair, turns = (theirs, ours), count()
         _header(other)
         _compare_members(pair)
+        memory = _share(Unit.MEGABYTES, [three_nodes.memory(nodes) for nodes in pair])
+        print(f"| memory of an idle node | {memory} | |", flush=True)
         stack = AsyncExitStack()
         cleanup.callback(lambda: runner.run(stack.aclose()))
         watchers = {nodes: runner.run(stack.enter_async_context(watched(nodes))) for nodes in pair}
@@ -82,6 +84,13 @@ def compare_spreading(other: Path, size: int, rounds: int) -> None:
         def write(nodes: Cluster, writes: int = 1) -> Cost:
             return runner.run(many.write(watchers[nodes], next(turns), writes))
 
+        def freeze(nodes: Cluster) -> Cost:
+            cost = runner.run(many.freeze(watchers[nodes]))
+            # The restart of the frozen node can make the others extend their timeouts.
+            runner.run(asyncio.sleep(REST))
+            return cost
+
+        _row("all suspect a frozen node", Unit.SECONDS, pair, freeze, rounds)
         _row("a write is on all", Unit.MILLISECONDS, pair, write, 10 * rounds)
         in_a_row = partial(write, writes=many.IN_A_ROW)
         _row(f"{many.IN_A_ROW} writes in a row", Unit.SECONDS, pair, in_a_row, rounds)

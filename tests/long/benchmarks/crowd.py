@@ -151,10 +151,9 @@ CASE = Case(
     crowd,
     {
         "change": Figure(
-            "CPU time to process a change to one member's [tags](../clients/discovery.md), with"
-            f" {WATCHED:,} members",
+            f"CPU time to process a change to one member's tags, with {WATCHED:,} members",
             Unit.MILLISECONDS,
-            f"Clients of the [Consul API](../clients/consul.md) keep requests open to wait for"
+            f"Clients of the Consul API keep requests open to wait for"
             f" changes to {SERVICES} services. The change affects one service. Median of"
             f" {CHANGES} changes.",
         ),

@@ -22,7 +22,7 @@ def encryption() -> Values:
 
 CASE = Case(
     "Encryption",
-    "Nodes that have a [cluster key](../operating/cluster-keys.md) encrypt the traffic between"
+    "Nodes that have a cluster key encrypt the traffic between"
     " them. On a running node, the cost is smaller than the variation between runs, so this"
     " benchmark measures the cipher by itself.",
     encryption,

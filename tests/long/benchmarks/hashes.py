@@ -44,7 +44,7 @@ def _restarts(node: NodeProcess) -> Values:
 
 CASE = Case(
     "A million deleted keys",
-    "Long after a key is deleted, a node still [keeps a hash of the key](../reference/limits.md),"
+    "Long after a key is deleted, a node still keeps a hash of the key,"
     " so that an outdated peer can't bring the key back. This benchmark compares an empty node"
     f" before and after {HASHES:,} random hashes are added to its database.",
     hashes,

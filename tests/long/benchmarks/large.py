@@ -183,7 +183,7 @@ CASE = Case(
             f"Listing ten keys by prefix, among {TOMBSTONES:,} tombstones",
             Unit.MILLISECONDS,
             f"`GET /gossip/data?prefix=` on another node, after {TOMBSTONES:,} keys with that"
-            " prefix were [deleted](../reference/limits.md#listing-keys-after-many-deletes). Median"
+            " prefix were deleted. Median"
             f" of {ROUNDS} requests.",
         ),
         **_at_both_sizes(

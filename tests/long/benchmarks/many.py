@@ -294,6 +294,17 @@ async def _fail(
         return {kind: await system.reported(kind, name, others) - began for kind in kinds}
 
 
+async def freeze(ours: Gossipnode) -> Cost:
+    """Freeze the last node, and measure until all other nodes suspect it.
+
+    The CPU time also covers the pause before the freeze, and the node's restart afterwards.
+    """
+    others = ours.nodes[:-1]
+    before = sum(map(cpu, others))
+    times = await _fail(ours, len(others), signal.SIGSTOP)
+    return Cost(times["noticed"], sum(map(cpu, others)) - before)
+
+
 async def crash(ours: Gossipnode, count: int) -> Cost:
     """Kill `count` nodes together, and measure until all other nodes suspect all of them.
 

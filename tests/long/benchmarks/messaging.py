@@ -74,7 +74,7 @@ async def _reply(listener: Stream, connection: Connection) -> None:
 
 CASE = Case(
     "Messages and queries",
-    "Applications can send [messages](../clients/messages.md) through the cluster without storing"
+    "Applications can send messages through the cluster without storing"
     " them. A query is a message that asks for replies. In this benchmark, each of five nodes"
     " has one client that listens for messages. Each time is measured from sending the request.",
     messaging,

@@ -74,7 +74,7 @@ async def _until(condition: Callable[[], bool]) -> None:
 CASE = Case(
     "A cluster that includes legacy nodes",
     "Legacy nodes run the earlier TypeScript implementation, and can share a cluster with"
-    " gossipnode during a [migration](../operating/migration.md). This benchmark uses three"
+    " gossipnode during a migration. This benchmark uses three"
     " gossipnode nodes and three fake legacy nodes. The fakes are written in Python, and have"
     " the same protocol and timers as real legacy nodes.",
     mixed,

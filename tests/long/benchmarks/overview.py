@@ -28,6 +28,7 @@ def _site(cells: Cells) -> list[str]:
             " `RedisCache` doesn't.\n"
         ),
         table(("Measurement", "`GossipCache`", "`RedisCache`"), rows),
+        _methods("caches", "wsgi_reads"),
     ]
 
 
@@ -59,6 +60,7 @@ def _servers(cells: Cells) -> list[str]:
             " settings](reference/project.md) send them through the middleware, which slows reads"
             f" with `rungossip` to {cell('long_path_reads')}.\n"
         ),
+        _methods("throughput"),
     ]
 
 
@@ -80,9 +82,9 @@ def _sizes(cells: Cells) -> list[str]:
         f"## {many.TITLE}\n",
         (
             "All the nodes share the machine's cores, so the times for 20 or more nodes mostly show"
-            " how long the nodes wait for a core. Up to 64 nodes, every node connects to every"
-            " other. In a [larger cluster](operating/large-clusters.md), each node connects to a"
-            " dozen or more of the others.\n"
+            " how long the nodes wait for a core. In a [large"
+            " cluster](operating/large-clusters.md), each node connects to only some of the"
+            " others.\n"
         ),
         f"![{chart.ALTERNATIVE_TEXT}]({chart.PATH})\n",
         (
@@ -96,6 +98,7 @@ def _sizes(cells: Cells) -> list[str]:
             " key, and they are forked from a process that has already imported the code, which"
             " makes them start faster.\n"
         ),
+        _methods("many"),
     ]
 
 
@@ -113,7 +116,7 @@ def _serf(_cells: Cells) -> list[str]:
         (
             "The defaults make different trade-offs. Serf sends events to a few nodes every 200 ms"
             " over UDP, whereas gossipnode sends them immediately over connections that it keeps"
-            " open. gossipnode reports a suspicion early, and waits for a minute before it declares"
+            " open. gossipnode reports a suspicion early, and waits before it declares"
             " the node dead. Serf doesn't report suspicions to clients, so its first report already"
             " declares the node dead.\n"
         ),
@@ -137,6 +140,7 @@ def _store(cells: Cells) -> list[str]:
             " connections.\n"
         ),
         _results(cells, "three_nodes", *names),
+        _methods("three_nodes"),
     ]
 
 
@@ -145,7 +149,14 @@ def _million(cells: Cells) -> list[str]:
         f"## {large.CASE.title}\n",
         f"One node stores {large.KEYS:,} keys, each with an object of 200 bytes.\n",
         _results(cells, "large", "memory", "start", "join", "database"),
+        _methods("large"),
     ]
+
+
+def _methods(*modules: str) -> str:
+    """Link to the modules whose `Figure` objects describe the methods of a section."""
+    links = (f"[`{name}.py`](../tests/long/benchmarks/{name}.py)" for name in modules)
+    return f"Methods: {' and '.join(links)}.\n"
 
 
 def _results(cells: Cells, case: str, *names: str) -> str:

@@ -1,10 +1,10 @@
 """Writes the figures as tables, for the terminal and for the manual."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 
-from tests.long.benchmarks import chart, many, overview
-from tests.long.benchmarks.case import Case, Figure, Values
+from tests.long.benchmarks import chart, overview
+from tests.long.benchmarks.case import Case, Values
 from tests.long.benchmarks.tables import Cells, table
 
 BEGIN = "<!-- `make bench` writes from here -->\n"
@@ -16,71 +16,33 @@ PAGES = USERS_PAGE, CONTRIBUTORS_PAGE
 
 
 def section(case: Case, values: Values) -> str:
-    """Return the Markdown section for a case, with one row for each figure."""
-    return _section(case, {name: each.write(name, values) for name, each in case.figures.items()})
+    """Return the Markdown section for a case, with the result and the method of each figure."""
+    rows = [(it.what, it.write(name, values), it.method) for name, it in case.figures.items()]
+    return f"## {case.title}\n\n{case.setup}\n\n{table(('Measurement', 'Result', 'Method'), rows)}"
 
 
 def sections(cases: Mapping[str, Case], results: Mapping[str, Values]) -> dict[str, list[str]]:
     """Return the sections of each page, by the page's path in the manual's directory.
 
-    The contributors' page has every method, and the figures that the users' page doesn't show.
-    The links in a case's text are relative to the contributors' page.
+    The contributors' page has only the simulated replication. Figures that neither page shows are
+    printed when their case runs.
     """
-    cells = Cells(cases, results)
-    users = overview.sections(cells)
-    contributors = [_sizes_section(cells)]
-    for name, case in cases.items():
-        if name not in many.CASES:
-            rest = [figure for figure in case.figures if (name, figure) not in cells.shown]
-            contributors.append(_section(case, {each: cells.text(name, each) for each in rest}))
-    return {USERS_PAGE: users, CONTRIBUTORS_PAGE: contributors}
+    return {
+        USERS_PAGE: overview.sections(Cells(cases, results)),
+        CONTRIBUTORS_PAGE: [section(cases["forwarding"], results["forwarding"])],
+    }
 
 
 def publish(
     manual: Path, cases: Mapping[str, Case], results: Mapping[str, Values], origin: str
 ) -> None:
-    """Write both pages and the chart into the manual's directory. `origin` names the hardware."""
+    """Write both pages and the chart into the manual's directory.
+
+    `origin` names the measured code and the hardware.
+    """
     for page, parts in sections(cases, results).items():
         refresh(manual / page, [origin, *parts])
     (manual / chart.PATH).write_text(chart.draw(chart.series(results)))
-
-
-def _section(case: Case, texts: Mapping[str, str]) -> str:
-    """Return a table of the figures in `texts`, and list the methods of the other figures."""
-    parts = [f"## {case.title}\n", f"{case.setup}\n"]
-    rows = [(case.figures[name].what, it, case.figures[name].method) for name, it in texts.items()]
-    if rows:
-        parts.append(table(("Measurement", "Result", "Method"), rows))
-    if others := [figure for name, figure in case.figures.items() if name not in texts]:
-        parts += [f"The [main benchmarks](../{USERS_PAGE}) show these results:\n", _methods(others)]
-    return "\n".join(parts)
-
-
-def _sizes_section(cells: Cells) -> str:
-    """Return the remaining figures of the cluster sizes, followed by the methods of all of them."""
-    rows = [
-        [figure.what, *(cells.text(case, name) for case in many.CASES)]
-        for name, figure in (many.FIGURES | many.SERF_FIGURES).items()
-        if not any((case, name) in cells.shown for case in many.CASES)
-    ]
-    header = ["Measurement", *(case.title for case in many.CASES.values())]
-    return (
-        f"## {many.TITLE}\n\n{many.METHOD}\n\n{table(header, rows)}\n"
-        f"These are the methods for this table and for the [main benchmarks](../{USERS_PAGE}):\n\n"
-        f"{_methods(many.FIGURES.values())}"
-    )
-
-
-def _methods(figures: Iterable[Figure]) -> str:
-    """List the methods. Figures that differ only in the server or backend share an item."""
-    names: dict[str, list[str]] = {}
-    for figure in figures:
-        names.setdefault(figure.method, []).append(figure.what)
-    return "".join(f"- **{_common(whats)}.** {method}\n" for method, whats in names.items())
-
-
-def _common(whats: Sequence[str]) -> str:
-    return whats[0] if len(whats) == 1 else whats[0].partition(" with ")[0]
 
 
 def surroundings(manual: Path) -> tuple[str, str]:

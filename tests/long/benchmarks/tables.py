@@ -6,17 +6,14 @@ from tests.long.benchmarks.case import Case, Values
 
 
 class Cells:
-    """Formats the results, and remembers which figures a page has already shown."""
+    """Formats the results for the cells of a table."""
 
     def __init__(self, cases: Mapping[str, Case], results: Mapping[str, Values]) -> None:
         self.cases = cases
         self.results = results
-        self.shown: set[tuple[str, str]] = set()
-        """The names of the case and the figure for each cell so far."""
 
     def text(self, case: str, name: str) -> str:
         """Format a figure of a case."""
-        self.shown.add((case, name))
         figure = self.cases[case].figures.get(name)
         if figure is None or name not in self.results[case]:
             return "not measured"

@@ -1,14 +1,16 @@
 """The layout of the tables on the two benchmark pages. These tests don't run any benchmark."""
 
+import inspect
+import re
 import shutil
-from collections import Counter
 from itertools import count
+from pathlib import Path
 from xml.etree import ElementTree as ET
 
 import pytest
 
 from tests.long.benchmarks import chart, many, report, serf
-from tests.long.benchmarks.__main__ import CASES, main, write
+from tests.long.benchmarks.__main__ import CASES, main, measure, write
 from tests.long.benchmarks.case import Figure, Unit, Values, with_range
 from tests.support.docs.manual_links import is_current, links
 from tests.support.proofs.git_revision import ROOT
@@ -43,20 +45,38 @@ def test_size_table_shows_median_and_range_of_bursts() -> None:
     assert "| 13 s (9.5 s to 41 s) |" in page(results)
 
 
-def test_each_figure_appears_once(monkeypatch) -> None:
+@pytest.fixture
+def numbered(monkeypatch) -> dict[str, Values]:
+    """Results in which each figure has its own number, which is written as `<number>`."""
     monkeypatch.setattr(Figure, "write", lambda _, name, values: f"<{values[name]}>")
     numbers = count(1)
-    results = {name: {each: next(numbers) for each in case.figures} for name, case in CASES.items()}
-    text = "".join(page(results, path) for path in report.PAGES)
-    expected = Counter(number for values in results.values() for number in values.values())
-    assert {number: text.count(f"<{number}>") for number in expected} == expected
+    return {name: {each: next(numbers) for each in case.figures} for name, case in CASES.items()}
 
 
-def test_methods_appear_only_on_contributors_page() -> None:
-    users, contributors = (page(RESULTS, path) for path in report.PAGES)
-    for method in {figure.method for case in CASES.values() for figure in case.figures.values()}:
-        assert method in contributors
-        assert method not in users
+def test_no_figure_appears_twice(numbered) -> None:
+    shown = re.findall(r"<\d+>", "".join(page(numbered, path) for path in report.PAGES))
+    assert len(shown) == len(set(shown)) > 0
+
+
+def test_each_published_figure_has_method_or_link_to_method(numbered) -> None:
+    sections = [each for page in report.sections(CASES, numbered).values() for each in page]
+    for name, case in CASES.items():
+        source = Path(inspect.getfile(getattr(case.measure, "func", case.measure)))
+        link = f"](../{source.relative_to(ROOT)})"
+        for key, figure in case.figures.items():
+            for section in (each for each in sections if f"<{numbered[name][key]}>" in each):
+                assert figure.method in section or link in section
+
+
+def test_run_prints_every_figure_with_method(numbered, monkeypatch, capsys) -> None:
+    for name, case in CASES.items():
+        monkeypatch.setitem(CASES, name, case._replace(measure=numbered[name].copy))
+    assert dict(measure(CASES)) == numbered
+    printed = capsys.readouterr().out
+    for name, case in CASES.items():
+        assert case.setup in printed
+        for key, figure in case.figures.items():
+            assert f"| {figure.what} | <{numbered[name][key]}> | {figure.method} |" in printed
 
 
 def test_size_table_shows_serf_beside_gossipnode() -> None:

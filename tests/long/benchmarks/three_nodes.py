@@ -207,7 +207,7 @@ def _client(nodes: Cluster) -> Client:
 CASE = Case(
     "Reads and writes in a three-node cluster",
     f"The benchmark first fills the cluster with {KEYS:,} keys, each with an object of 100 bytes."
-    " All clients connect to the same node. `Client` is the [Python client](../clients/keys.md).",
+    " All clients connect to the same node. `Client` is the Python client.",
     three_nodes,
     {
         "reads": Figure(

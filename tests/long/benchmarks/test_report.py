@@ -132,6 +132,7 @@ def test_finished_run_rewrites_chart_and_both_pages_with_valid_links(monkeypatch
     manual = shutil.copytree(ROOT / "docs", tmp_path / "docs")
     for file in ROOT.glob("*.md"):
         shutil.copy(file, tmp_path)
+    shutil.copytree(Path(__file__).parent, tmp_path / "tests/long/benchmarks")
     assert write(manual, [], "A machine.\n") == []
     assert (manual / chart.PATH).read_text() == chart.draw(chart.series(RESULTS))
     for path, sections in report.sections(CASES, RESULTS).items():

@@ -18,6 +18,7 @@ from rest_framework.serializers import CharField, ChoiceField, DictField
 
 from devtools.openapi import bodies, events
 from devtools.openapi.bodies import ErrorSerializer, TrueField, success
+from devtools.openapi.descriptions import OPERATION_DESCRIPTIONS
 from gossip.api import serializers
 from gossip.api.access_rules import AccessLevel
 from gossip.api.responses import STALE
@@ -106,7 +107,13 @@ _AGE: Final = _header(
 )
 _STALE: Final = _header(
     STALE,
-    "Why the response may be stale or incomplete. Sent only while the node knows of a reason",
+    (
+        "Why the response may be stale or incomplete. Sent only while the node knows of a"
+        " reason, and together with `Cache-Control: no-store`. For `minority`, a node doesn't"
+        " count a member that a new node has replaced at the same address. In a large cluster,"
+        " it also reports `minority` when at least 12 members are suspected and only a few"
+        " peers still respond"
+    ),
     enum=events.STALE_WORDS,
     response=[200, 201, 202, 304, 404, 409, 412, 503, 504],
 )
@@ -379,7 +386,7 @@ class NodeSchema(AutoSchema):
         return self.operation.summary or (inspect.getdoc(handler) or "").removesuffix(".")
 
     def get_description(self) -> str:  # type: ignore[override]  # as in the base class
-        return ""
+        return OPERATION_DESCRIPTIONS.get(f"{self.method} {self.path}", "")
 
     def get_tags(self) -> list[str]:
         return [self.operation.tag]

@@ -16,10 +16,9 @@ from rest_framework import serializers
 from gossip.api.serializers import CountField, TimeField
 from gossip.core.replica.entries import MAX_VERSION
 from gossip.services import LIMITS, LONGEST_TTL, LONGEST_WAIT
-from gossip.utils.http_errors import HINTS, Effect
+from gossip.utils.http_errors import Effect
 
 ERROR_EFFECTS: Final = get_args(Effect)
-_REASONS: Final = ", ".join(f"`{reason}`" for reason in sorted(HINTS))
 
 
 @extend_schema_field({"type": "boolean", "const": True})
@@ -85,7 +84,8 @@ class _ExplainedSerializer(serializers.Serializer[Any]):
     message = serializers.CharField()
     # The reasons aren't an `enum`, because a generated client would reject one that is added later.
     reason = serializers.CharField(
-        help_text=f"A stable code for the cause. Later releases may add to these: {_REASONS}"
+        help_text="A stable code for the cause. The `Error` schema lists them, and later releases"
+        " may add more"
     )
     effect = serializers.ChoiceField(
         ERROR_EFFECTS,
@@ -136,7 +136,11 @@ class DeleteOptionsSerializer(serializers.Serializer[Any]):
 
 class WriteOptionsSerializer(DeleteOptionsSerializer):
     ttl = SecondsField(
-        required=False, help_text="Seconds until the key expires, by the clock of this node"
+        required=False,
+        help_text=(
+            "Seconds until the key expires, by the clock of this node. If you omit it, the key"
+            " never expires, even if its previous value had a `ttl`"
+        ),
     )
 
 

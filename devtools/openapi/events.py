@@ -49,7 +49,7 @@ def _hello(name: str, **more: Any) -> Any:
 def _data(name: str, **more: Any) -> Any:
     written = {
         "timestamp": _millis("When the change was written"),
-        "origin": CharField(allow_null=True),
+        "origin": CharField(allow_null=True, help_text="The ID of the node that wrote it"),
     }
     return _event(name, key=CharField(), version=IntegerField(), **written, **more)
 
@@ -88,7 +88,10 @@ _MESSAGE: Final = _event(
         child=IntegerField(),
         required=False,
         help_text=(
-            "The message's position in its sender's sequence. Present if it was sent to all members"
+            "Three numbers that identify a broadcast among those from the same sender. The"
+            " first changes when the sender restarts, and the other two give the order. Every"
+            " node reports the same numbers, so you can use them to skip duplicates after you"
+            " switch to another node"
         ),
     ),
 )

@@ -10,9 +10,19 @@ SPECTACULAR_SETTINGS = {
     "DESCRIPTION": (
         "gossipnode lets services find each other, monitor each other and share a replicated"
         " key-value store. Any node accepts reads and writes. Every path without a key, name or"
-        " ID works with or without a trailing slash, and every `GET` endpoint also accepts `HEAD`."
-        " If an endpoint has two kinds of response, the path with the slash describes the second,"
-        " so that generated clients have one type for each."
+        " ID works with or without a trailing slash, and every `GET` endpoint also accepts"
+        " `HEAD`. If an endpoint has two kinds of response, the path with the slash describes"
+        " the second, so that generated clients have one type for each.\n\n"
+        "A request body must be UTF-8, with or without a byte-order mark. Incomplete bodies"
+        " and other encodings are rejected with 400, and so is a write with"
+        " `If-Unmodified-Since`. The `Error` schema lists every error `reason`, with its status"
+        " and its hint.\n\n"
+        "The node recognizes a write from another origin by its `Origin` header, and a read by"
+        " `Sec-Fetch-Site`, which browsers send only over HTTPS and to loopback addresses."
+        " Responses to reads have `Cross-Origin-Resource-Policy: same-origin` and"
+        " `X-Frame-Options: DENY`, so that other sites can't embed them. Responses also have"
+        " `private` in their `Cache-Control` header, so that a shared cache doesn't serve them"
+        " to other clients."
     ),
     "LICENSE": {"name": "MIT", "identifier": "MIT"},
     "TAGS": [
@@ -44,6 +54,7 @@ SPECTACULAR_SETTINGS = {
         "drf_spectacular.hooks.postprocess_schema_enums",
         "devtools.openapi.annotations.complete_requests",
         "devtools.openapi.descriptions.describe_fields",
+        "devtools.openapi.reasons.describe_reasons",
     ],
     "ENUM_NAME_OVERRIDES": {
         "MemberStatus": "gossip.api.serializers.MEMBER_STATUSES",

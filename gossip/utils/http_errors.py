@@ -3,9 +3,9 @@
 `reason` and `effect` are meant for programs, so they are part of the public API. `hint` is advice
 for people, and its wording can change in any release.
 
-A new reason needs a hint here, and a row in the table of errors in `docs/reference/http.md`. That
-hint must suit every error with the reason. To give more specific advice, pass `hint` to
-`error_json`, or raise an exception that has a `hint` attribute.
+A new reason needs a hint here, a status in `devtools/openapi/reasons.py`, and its name in
+`docs/reference/http.md`. That hint must suit every error with the reason. To give more specific
+advice, pass `hint` to `error_json`, or raise an exception that has a `hint` attribute.
 """
 
 from typing import Any, Final, Literal, TypeAlias

@@ -29,12 +29,12 @@ from tests.support.fakes.fake_node import FakeNode
 TABLE = {
     reason: (statuses.split(", "), effect)
     for reason, statuses, effect in re.findall(
-        r"^\| `([a-z-]+)` \| (\d{3}(?:, \d{3})*) \| `(\w+)`.* \| .+ \|$",
-        text_of("docs/reference/http.md"),
+        r"^\| `([a-z-]+)` \| (\d{3}(?:, \d{3})*) \| `(\w+)` \| .+ \|$",
+        document()["components"]["schemas"]["Error"]["description"],
         re.MULTILINE,
     )
 }
-"""The statuses and the effect that the manual gives for each reason."""
+"""The statuses and the effect that the OpenAPI document gives for each reason."""
 
 
 def refusals_in_source() -> set[tuple[str, str]]:
@@ -49,12 +49,17 @@ def refusals_in_source() -> set[tuple[str, str]]:
     }
 
 
-def test_manual_lists_every_reason_with_its_effect() -> None:
+def test_manual_lists_every_reason() -> None:
+    listed = text_of("docs/reference/http.md").partition("these reasons:\n\n")[2].partition("\n")[0]
+    assert re.findall("`(.+?)`", listed) == sorted(HINTS)
+
+
+def test_openapi_document_lists_every_reason_with_its_effect() -> None:
     assert {reason: effect for reason, (_, effect) in TABLE.items()} == EFFECTS
 
 
 @pytest.mark.slow
-def test_manual_lists_status_of_every_refusal_in_source() -> None:
+def test_openapi_document_lists_status_of_every_refusal_in_source() -> None:
     refusals = refusals_in_source()
     assert len(refusals) > 10
     for name, reason in refusals:
@@ -64,10 +69,9 @@ def test_manual_lists_status_of_every_refusal_in_source() -> None:
         assert str(response.status_code) in TABLE[reason][0], (name, reason)
 
 
-def test_openapi_document_lists_every_reason_and_effect() -> None:
+def test_openapi_document_lists_every_hint_and_effect() -> None:
     schemas = document()["components"]["schemas"]
-    described = schemas["Error"]["properties"]["reason"]["description"]
-    assert set(re.findall("`(.+?)`", described)) == HINTS.keys()
+    assert [hint for hint in HINTS.values() if hint not in schemas["Error"]["description"]] == []
     assert set(schemas["ErrorEffect"]["enum"]) == set(EFFECTS.values())
 
 

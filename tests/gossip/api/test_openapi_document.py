@@ -81,12 +81,26 @@ async def test_api_docs_page_loads_nothing_from_other_sites(client: httpx.AsyncC
     assert all(link == "/" or link.startswith(("/static/", "/api/")) for link in links)
 
 
+def test_openapi_document_gives_limits_of_history() -> None:
+    parameters = document()["paths"]["/gossip/history"]["get"]["parameters"]
+    [limit] = [each for each in parameters if each["name"] == "limit"]
+    assert limit["schema"]["default"] == HISTORY_DEFAULT_LIMIT
+    assert f"{HISTORY_MAX_LIMIT:,}" in limit["description"]
+
+
+async def test_openapi_document_names_every_prometheus_label(
+    client: httpx.AsyncClient, fake: FakeNode
+) -> None:
+    [group, *_] = (await client.get("/gossip/peers?format=prometheus")).json()
+    described = document()["components"]["schemas"]["TargetGroup"]["properties"]["labels"]
+    assert [name for name in group["labels"] if f"`{name}`" not in described["description"]] == []
+
+
 def test_limits_in_manual_match_constants_in_code() -> None:
     manual = text_of("docs/reference/http.md", "docs/reference/limits.md")
     for text in (
         f"| A value | {LIMITS.value // 1_024} KiB",
         f"| The HTTP request body of a single write | {MAX_BODY // 1_024} KiB",
-        f"`?limit=` ({HISTORY_DEFAULT_LIMIT} by default, at most {HISTORY_MAX_LIMIT:,})",
         f"| Unread changes per watcher | {MAX_QUEUED_BYTES // 1_048_576} MiB",
         f"the latest {BUFFER_BYTES // 1_048_576} MiB of changes",
         f"After {HEARTBEAT:.0f} seconds without events",

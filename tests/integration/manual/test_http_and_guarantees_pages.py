@@ -18,12 +18,15 @@ from tests.support.waiting import eventually
 PAGE = "docs/reference/http.md"
 FIRST_ID, SECOND_ID = "0xbc5f5565…", "0x0f00c39a…"
 """The IDs of the two nodes in the examples."""
-P2P_ROUTES = {"p2p/peers", "p2p/stats"}
+SPECIFIED_ROUTES = [
+    route for route in VIEWS if re.fullmatch(r"gossip/(peers|stats|data.*|state|health)", route)
+]
+"""The routes of the original specification, which each need an example."""
 REPLY_TOPIC = r"_reply/\w+"
 VARYING_TEXT = re.compile(rf"0x[0-9a-f]+…|\d{{4}}-\d\d-\d\dT[\d:.]+Z|\b\d{{13}}\b|{REPLY_TOPIC}")
 """Matches text that differs between runs: public keys, times, versions and reply topics."""
 VARYING_FIELDS = {
-    *("software", "__meta_gossip_software", "heartbeatCount", "number", "position"),
+    *("software", "heartbeatCount", "position"),
     *("gossip", "isGossiping", "stats"),
 }
 """Fields whose values depend on the release or on timing. Only their structure is compared."""
@@ -94,11 +97,6 @@ class Reader:
         if command.text.startswith("curl -N"):
             self._open_stream(command)
             return
-        if "-X DELETE" in command.text:
-            # A delete could otherwise hide a change that a stream has yet to report.
-            self.check_streams()
-        if "-X DELETE" in command.text and "/gossip/peers/" in command.text:
-            self._shell.nodes[1].stop()
         if re.search(REPLY_TOPIC, command.text):
             topic = eventually(self._received_reply_topic)
             command = command._replace(text=re.sub(REPLY_TOPIC, topic, command.text))
@@ -153,8 +151,8 @@ def test_http_examples_return_documented_responses(manual_shell: CheckoutShell) 
     reader.check_streams()
 
 
-@pytest.mark.parametrize("route", sorted(VIEWS.keys() - {"api/docs"} - P2P_ROUTES))
-def test_http_reference_has_example_for_every_method_of_each_route(route: str) -> None:
+@pytest.mark.parametrize("route", SPECIFIED_ROUTES)
+def test_http_reference_has_example_for_every_method_of_specified_route(route: str) -> None:
     url = re.compile(rf"localhost:300\d/{re.sub(r'<.+>', r'[^ ?]+', route)}(?=[?' ]|$)")
     shown = set()
     for command in commands(PAGE):
@@ -165,9 +163,15 @@ def test_http_reference_has_example_for_every_method_of_each_route(route: str) -
     assert shown == {method for method in methods if hasattr(VIEWS[route], method.lower())}
 
 
-def test_p2p_endpoints_table_lists_every_p2p_route() -> None:
-    listed = re.findall(r"^\| `[A-Z]+ /(\S+)` \|", text_of(PAGE), re.MULTILINE)
-    assert set(listed) == P2P_ROUTES
+def test_endpoint_table_lists_every_method_of_each_route() -> None:
+    table = text_of(PAGE).partition("| Endpoint |")[2].partition("\n\n")[0]
+    listed = set(re.findall(r"`([A-Z]+) /(\S+)`", re.sub(r":\w+`", "*`", table)))
+    assert listed == {
+        (method, re.sub(r"<.+>", "*", route))
+        for route, view in VIEWS.items()
+        for method in ("GET", "POST", "PUT", "DELETE")
+        if hasattr(view, method.lower()) and route != "api/docs"
+    }
 
 
 def test_member_event_table_lists_every_member_event() -> None:

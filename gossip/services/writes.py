@@ -43,12 +43,17 @@ async def aset(
 
         >>> entry = await services.aset("banner", "Back soon", ttl=600)
 
-        Update it only if nobody else has changed it. The second attempt fails, because the first
-        one changed the version:
+        Update it only if nobody else has changed it. A write without `ttl` removes the expiry, so
+        pass the time that is left. The second attempt fails, because the first one changed the
+        version:
 
-        >>> updated = await services.aset("banner", "Back at noon", if_version=entry.version)
+        >>> import time
+        >>> ttl = entry.expires_at / 1000 - time.time()
+        >>> updated = await services.aset(
+        ...     "banner", "Back at noon", ttl=ttl, if_version=entry.version
+        ... )
         >>> try:
-        ...     await services.aset("banner", "Back at one", if_version=entry.version)
+        ...     await services.aset("banner", "Back at one", ttl=ttl, if_version=entry.version)
         ... except services.WriteRefused as error:
         ...     print(error.reason)
         condition
@@ -115,12 +120,15 @@ def set(  # noqa: A001  (the word that users know)
 
         >>> entry = services.set("banner", "Back soon", ttl=600)
 
-        Update it only if nobody else has changed it. The second attempt fails, because the first
-        one changed the version:
+        Update it only if nobody else has changed it. A write without `ttl` removes the expiry, so
+        pass the time that is left. The second attempt fails, because the first one changed the
+        version:
 
-        >>> updated = services.set("banner", "Back at noon", if_version=entry.version)
+        >>> import time
+        >>> ttl = entry.expires_at / 1000 - time.time()
+        >>> updated = services.set("banner", "Back at noon", ttl=ttl, if_version=entry.version)
         >>> try:
-        ...     services.set("banner", "Back at one", if_version=entry.version)
+        ...     services.set("banner", "Back at one", ttl=ttl, if_version=entry.version)
         ... except services.WriteRefused as error:
         ...     print(error.reason)
         condition

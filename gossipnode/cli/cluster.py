@@ -55,6 +55,9 @@ def members(
     """List the members of the cluster.
 
     The node that the command connects to is listed first.
+
+    A member's region is a label for its location, which is `local` unless you
+    set GOSSIP_REGION.
     """
     with node(url, token) as client:
         found = client.members(status, tag=tags)
@@ -127,6 +130,9 @@ def tag(
     Tags are labels, such as role=web, that other programs use to find a node.
 
     If you give several URLs, the command uses only the first.
+
+    A tag that you set here overrides a tag with the same name in GOSSIP_TAGS,
+    until you change that tag in GOSSIP_TAGS and restart the node.
     """
     if name is not None and value is None and "=" in name:
         name, _, value = name.partition("=")
@@ -176,6 +182,9 @@ def forget(
     Every node removes them from its member list. No keys are deleted.
 
     A removed member is listed again if it rejoins the cluster.
+
+    After a gateway's 503, the exit code is 5, although the member may already
+    have been forgotten. You can safely repeat the command.
     """
     if bool(named) == lost:
         raise Failure("Pass either the members to forget or --lost, but not both.", ExitCode.USAGE)

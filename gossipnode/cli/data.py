@@ -64,6 +64,9 @@ def get(
     """Print the value of a key.
 
     The exit code is 3 if the key doesn't exist.
+
+    The command adds a newline after the value. To get an exact copy of a file
+    that you stored, run `gossipnode get KEY --json | jq -j .value`.
     """
     entry = read_entry(key, url, token)
     if version:
@@ -94,6 +97,8 @@ def set_value(
     With several URLs, the write may be applied twice, unless you pass --if-absent or --if-version.
 
     The exit code is 4 if the condition of --if-absent or --if-version isn't met.
+
+    Without --ttl, the key never expires, even if its previous value had a TTL.
     """
     if if_absent and if_version:
         raise Failure("Use either --if-absent or --if-version, but not both.", ExitCode.USAGE)
@@ -128,7 +133,11 @@ def delete(
         ),
     ] = False,
 ) -> None:
-    """Delete a key, or all keys with a prefix, on all nodes."""
+    """Delete a key, or all keys with a prefix, on all nodes.
+
+    You can get deleted values back only from a backup or an export, so check
+    with --dry-run before you use --prefix.
+    """
     if prefix and if_version is not None:
         raise Failure("Use either --prefix or --if-version, but not both.", ExitCode.USAGE)
     if dry_run and not prefix:
@@ -188,7 +197,11 @@ def list_entries(
     token: Token = None,
     as_json: Json = False,
 ) -> None:
-    """List keys and their values."""
+    """List keys and their values.
+
+    A `*` in a prefix matches only an asterisk, so write `config/` rather than
+    `config/*`.
+    """
     with node(url, token) as client:
         entries = counted(client.entries(prefix), "entries:")
         if as_json:

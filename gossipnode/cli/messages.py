@@ -42,7 +42,10 @@ def send(
     parse: Parse = False,
     string: String = False,
 ) -> None:
-    """Send a message to the programs that are listening now."""
+    """Send a message to the programs that are listening now.
+
+    For a message without a value, pass --string ''.
+    """
     given = read_value(value, parse=parse, string=string)
     with node(url, token) as client:
         client.send(topic, given, to=to)
@@ -72,6 +75,8 @@ def ask(
     """Send a query, and print the replies as they arrive.
 
     The exit code is 124 if no member replies in time, or if fewer than --count members do.
+
+    For a message without a value, pass --string ''.
     """
     if to is not None:
         if count not in {None, 1}:
@@ -126,7 +131,20 @@ def listen(
     once: Annotated[bool, typer.Option("--once", help="Exit after the first message.")] = False,
     json: Json = False,
 ) -> None:
-    """Print messages as they arrive, or run a program for each message."""
+    """Print messages as they arrive, or run a program for each message.
+
+    Each line has the sending node's ID, the topic and the value. If messages
+    may have been lost, the command prints a warning on standard error. With
+    --json, it prints an object with "event":"gap" among the messages instead.
+    The command waits up to 30 seconds for the node to start.
+
+    The --exec program has no time limit, so a program that hangs blocks all
+    later messages. The final newline of a reply is removed.
+
+    With --exec and --once, the exit code is the program's. If you stop the
+    command while the program is running, it sends SIGTERM, followed by SIGKILL
+    five seconds later if necessary.
+    """
     if parse and command is None:
         line = (
             "--parse needs --exec, because it parses that program's replies. Did you mean --json?"

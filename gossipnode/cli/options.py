@@ -118,7 +118,11 @@ def global_options(
         str | None, typer.Option(help="The access token. Overrides GOSSIP_TOKEN.")
     ] = None,
 ) -> None:
-    """Run a node, or work with the keys, members and messages of a cluster."""
+    """Run a node, or work with the keys, members and messages of a cluster.
+
+    Commands use the proxy settings in HTTP_PROXY, NO_PROXY and related
+    variables, except when they connect to localhost.
+    """
     refuse_empty_url(url)
     # Pass the options on as environment variables, which the subcommands' own options read.
     given = {"GOSSIP_URL": url, "GOSSIP_TOKEN": token}

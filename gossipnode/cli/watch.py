@@ -191,7 +191,26 @@ def watch(
     ] = False,
     json: Json = False,
 ) -> None:
-    """Print changes as they happen, or run a program for each change."""
+    """Print changes as they happen, or run a program for each change.
+
+    Each line has the event (`set` or `deleted`), the key and the new value.
+    With --members, it has the member's status, ID, display name, URL and tags.
+    The command waits up to 30 seconds for the node to start.
+
+    With --exec and --once, the exit code is the program's. If you stop the
+    command while the program is running, it sends SIGTERM, followed by SIGKILL
+    five seconds later if necessary.
+
+    With --debounce, the program still runs if the changes never pause, after
+    ten times that period. Changes that arrive while the program is running are
+    passed to the next run.
+
+    To keep a configuration file up to date, combine --debounce with --current,
+    and leave out --once. The program then also runs at startup, as soon as the
+    node has its cluster's data, even if no key matches the prefix. If the
+    program fails, it is retried. The delay between retries grows to a maximum
+    of one minute.
+    """
     if members and (prefix or exact):
         raise Failure("--members can't be combined with a PREFIX or --exact.", ExitCode.USAGE)
     if debounce is not None and not 0 < debounce <= MAX_DEBOUNCE:
@@ -254,7 +273,11 @@ def wait(
     ] = None,
     json: Json = False,
 ) -> None:
-    """Wait until a key exists, and print its value."""
+    """Wait until a key exists, and print its value.
+
+    By default there is no time limit. The command waits up to 30 seconds for
+    the node to start.
+    """
     with node(url, token) as client, waiting(f"waiting for {key}"):
         entry = client.wait(key, newer_than=newer_than, within=timeout)
     print_entry(entry, whole=json)

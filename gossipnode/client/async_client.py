@@ -49,8 +49,11 @@ class AsyncClient(BaseClient[AsyncConnections]):
     further calls wait for their turn. Open streams, exports and the client's own health checks
     don't count towards that limit.
 
+    If you create a loop yourself, run its `shutdown_asyncgens()` method and close the loop when you
+    have finished with it. Otherwise, its connections stay open.
+
     `AsyncClient` takes the same arguments as `Client`, which also describes errors, failover,
-    proxies and logging.
+    retries, proxies and logging.
 
     Examples:
         >>> from gossipnode.client import AsyncClient
@@ -100,13 +103,18 @@ class AsyncClient(BaseClient[AsyncConnections]):
 
             >>> entry = await node.set("banner", "Back soon", ttl=600)
 
-            Update it only if nobody else has changed it. The second attempt fails, because the
-            first one changed the version:
+            Update it only if nobody else has changed it. A write without `ttl` removes the expiry,
+            so pass the time that is left. The second attempt fails, because the first one changed
+            the version:
 
+            >>> import time
             >>> from gossipnode.client import ConditionFailed
-            >>> updated = await node.set("banner", "Back at noon", if_version=entry.version)
+            >>> ttl = entry.expires_at / 1000 - time.time()
+            >>> updated = await node.set(
+            ...     "banner", "Back at noon", ttl=ttl, if_version=entry.version
+            ... )
             >>> try:
-            ...     await node.set("banner", "Back at one", if_version=entry.version)
+            ...     await node.set("banner", "Back at one", ttl=ttl, if_version=entry.version)
             ... except ConditionFailed as error:
             ...     print(error.reason)
             condition

@@ -93,6 +93,9 @@ class Unavailable(ClientError):
     satisfy `copies`, or a rate limit may apply. You can retry later. The request normally had
     no effect, and `effect` reports the exceptions, such as a delete that the node has recorded.
 
+    This exception is also raised if the node has too many watchers or listeners, or can't check a
+    write's condition because its data is incomplete or corrupt.
+
     Attributes:
         retry_after: How many seconds to wait if the response was 429 Too Many Requests. For every
             other cause, it is `None`.

@@ -50,8 +50,17 @@ class Client(BaseClient[Connections]):
 
     **Failover.** With several URLs, the client switches to another node when one fails, and an
     unconditional write may then be applied twice. To prevent that, pass `if_version` or
-    `if_absent`. The rules for failover, retries and rate limits are in
-    `docs/reference/python.md#failover`.
+    `if_absent`. The rules for failover are in `docs/reference/python.md#failover`.
+
+    **Retries.** When every URL has failed, the client tries them again, up to `retries` times. It
+    retries a write only if it couldn't connect or the response was 429.
+
+    **Rate limits.** A request that a rate limit rejects with 429 has had no effect, so even an
+    unconditional write switches to the next URL. If no URL is left, the client waits for the time
+    in the `Retry-After` header, or for 1 second if the header is missing or invalid. The call
+    raises `Unavailable` if that time is over 10 seconds or no retries are left. Watches, `wait` and
+    `listen` pause for up to 60 seconds per attempt. Once they have connected, a 429 response never
+    ends them.
 
     **Proxies.** The client uses `HTTP_PROXY`, `HTTPS_PROXY` and `ALL_PROXY`, except for `localhost`
     and loopback addresses. If a variable is also set in lowercase, the lowercase one wins. A proxy
@@ -188,13 +197,16 @@ class Client(BaseClient[Connections]):
 
             >>> entry = node.set("banner", "Back soon", ttl=600)
 
-            Update it only if nobody else has changed it. The second attempt fails, because the
-            first one changed the version:
+            Update it only if nobody else has changed it. A write without `ttl` removes the expiry,
+            so pass the time that is left. The second attempt fails, because the first one changed
+            the version:
 
+            >>> import time
             >>> from gossipnode.client import ConditionFailed
-            >>> updated = node.set("banner", "Back at noon", if_version=entry.version)
+            >>> ttl = entry.expires_at / 1000 - time.time()
+            >>> updated = node.set("banner", "Back at noon", ttl=ttl, if_version=entry.version)
             >>> try:
-            ...     node.set("banner", "Back at one", if_version=entry.version)
+            ...     node.set("banner", "Back at one", ttl=ttl, if_version=entry.version)
             ... except ConditionFailed as error:
             ...     print(error.reason)
             condition

@@ -58,7 +58,7 @@ DIFFERENT = [
     ("PUT d?flags=1 x", 200, 501, "nonzero `flags`"),
     ("PUT d \udcff", 200, 501, "binary data fails with 501"),
     ("PUT d " + "x" * 200_000, 200, 413, "larger value fails with 413"),
-    ("PUT " + "k" * 513, 200, 400, "up to 512 bytes"),
+    ("PUT " + "k" * 513, 200, 400, "maximum length"),
     ("PUT a//b x", 301, 200, "`a//b` is a valid key"),
     ("PUT a%0Ab x", 400, 200, "any character"),
     ("PUT d?acquire=none x", 500, 501, "`acquire`"),

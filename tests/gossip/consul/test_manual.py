@@ -63,6 +63,7 @@ class TraefikExample(ManualShell):
         for _, text in fenced_blocks(TEXT):
             if text.startswith("# "):
                 (self.directory / text.split()[1]).write_text(self.localize(text))
+        (self.directory / "render.py").write_text(text_of("docs/clients/render.py"))
         file = self.directory / "traefik.yml"
         # Effectively disable polling, so that Traefik sees changes only through blocking queries.
         text = file.read_text().replace("watch: true", "watch: true\n    refreshInterval: 1h")

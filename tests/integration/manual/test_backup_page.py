@@ -2,15 +2,18 @@
 
 import pytest
 
-from tests.support.docs.manual import commands
+from tests.support.clients.cli_process import COMMAND
+from tests.support.docs.manual import Command, commands
 from tests.support.docs.manual_shell import ELSEWHERE, CheckoutShell
-from tests.support.system import program
 
 pytestmark = pytest.mark.full
 
 
 def test_backup_commands_print_documented_output(manual_shell: CheckoutShell) -> None:
-    program("curl")
+    manual_shell.install("gossipnode", COMMAND)
+    manual_shell.run_example(Command("GOSSIP_DATA_DIR=~/gossip/one make run"))
+    # This node is the other cluster that export.md copies keys to.
+    manual_shell.run_example(Command("PORT=3003 make run"))
     for command in commands("docs/operating/backup.md", "docs/operating/export.md"):
         if ELSEWHERE.search(command.text):
             continue

@@ -62,7 +62,7 @@ def test_example_service_tracks_prices_and_answers_queries_after_node_restart(
     tmp_path: Path,
 ) -> None:
     install(tmp_path, "eventsource")
-    (tmp_path / "service.mjs").write_text(code("js"))
+    (tmp_path / "service.mjs").write_text(text_of("docs/clients/service.mjs"))
     cluster = Cluster(tmp_path, 2, settings={"GOSSIP_API_TOKENS": TOKEN, **with_key(tmp_path)})
     for client in cluster.clients:
         client.token = TOKEN

@@ -50,7 +50,11 @@ def refusals_in_source() -> set[tuple[str, str]]:
 
 
 def test_manual_lists_every_reason() -> None:
-    listed = text_of("docs/reference/http.md").partition("these reasons:\n\n")[2].partition("\n")[0]
+    listed = (
+        text_of("docs/reference/http.md")
+        .partition("each of these reasons:\n\n")[2]
+        .partition("\n")[0]
+    )
     assert re.findall("`(.+?)`", listed) == sorted(HINTS)
 
 

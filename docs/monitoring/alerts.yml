@@ -1,5 +1,5 @@
 # Prometheus alerting rules for nodes that are scraped with the label `job: gossipnode`.
-# See docs/operating/troubleshooting.md for how to respond to each alert.
+# Each alert's `action` says how to respond. See also docs/operating/troubleshooting.md.
 groups:
   - name: gossipnode
     rules:
@@ -21,6 +21,9 @@ groups:
           summary: "Members that shut down and have not returned: {{ $value }}"
           action: List them with `gossipnode members --status absent`. Start them again, or remove those that are gone for good with `gossipnode forget`.
 
+      # With Prometheus's default intervals of one minute, this alert can fire after a graceful
+      # shutdown, before Prometheus discards the node's last failed scrape. To prevent that, set
+      # `scrape_interval` to 10s and `refresh_interval` to 30s.
       - alert: GossipNodeDown
         expr: up{job="gossipnode"} == 0
         for: 1m

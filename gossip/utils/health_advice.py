@@ -1,8 +1,8 @@
 """What each health status and each kind of health problem means, and what to do about it.
 
-The status page, the admin, `gossipnode health` and the log on a terminal all show these texts. They
-are plain text, with commands between backticks. This module doesn't import Django, so that the
-command starts quickly.
+The status page, the admin, `gossipnode health` and the log on a terminal all show these texts, and
+`docs/conf.py` adds them to the troubleshooting page. They are plain text, with commands between
+backticks. This module doesn't import Django, so that the command starts quickly.
 """
 
 from typing import NamedTuple
@@ -44,7 +44,8 @@ SUSPECTED = Explanation(
     "Members are suspected",
     "A suspected member has stopped responding. If it doesn't respond again soon, it is marked as"
     " lost.",
-    "Unless you are restarting the member, check its machine, its process and the network.",
+    "Unless you are restarting the member, check its machine, its process and the network."
+    " If most members are suspected, check the network of this node's machine first.",
 )
 LOST = Explanation(
     "lost",
@@ -80,7 +81,7 @@ REASONS = (
         "This node could not fetch all of the cluster's data. It serves the keys that it has, and"
         " keeps trying. A key that is missing here may exist on another node, so this node is not"
         " ready.",
-        "Start or repair the peer that has the data.",
+        "Start or repair the peer that has the data. If this node's quota is full, raise it.",
     ),
     Explanation(
         "bootstrap",
@@ -107,15 +108,16 @@ REASONS = (
     Explanation(
         "clock",
         "Clocks differ",
-        "This node's clock differs from its peers' clocks. If the difference is large, the node"
-        " rejects writes.",
+        "This node's clock differs from its peers' clocks. A node with two or more peers rejects"
+        " writes while its clock is more than GOSSIP_MAX_CLOCK_SKEW away from most of theirs.",
         "Synchronize the clocks of all machines, for example with NTP.",
     ),
     Explanation(
         "damaged",
         "Stored keys are damaged",
-        "The stored copies of the listed keys failed their checksums. Reading such a key from this"
-        " node fails with HTTP 503 until a peer supplies the key, or until you write or delete it.",
+        "The stored copies of the listed keys failed their checksums, and were moved to the table"
+        " gossip_damaged. Until a peer supplies such a key, or you write or delete it, reading it"
+        " fails with HTTP 503 and listings omit it. A write that hadn't replicated is lost.",
         "Check the disk. If no peer has a key, write it again with `gossipnode set`, or delete"
         " it with `gossipnode delete`.",
     ),
@@ -124,7 +126,7 @@ REASONS = (
         "The data differs between nodes",
         "This node's data has differed from the listed peers' data for several minutes. Clients"
         " may read different values from different nodes.",
-        "Look for `input_refused` warnings in the logs of this node and of those peers.",
+        "Check the health of those peers. Look for `input_refused` in their logs and this node's.",
     ),
     Explanation(
         "fetch",
@@ -154,7 +156,7 @@ REASONS = (
         "journal",
         "This node cannot write to its database",
         "Writes are rejected because they can't be saved to disk. Reads continue to work.",
-        "Check that the database is reachable, and that its disk isn't full.",
+        "Check that the database is reachable and its disk isn't full. Writes then resume.",
     ),
     Explanation(
         "legacy-state",
@@ -169,7 +171,7 @@ REASONS = (
     Explanation(
         "offline",
         "This node is serving a backup",
-        "This node was started with --offline. It serves the contents of a directory, rejects"
+        "This node was started with `--offline`. It serves the contents of a directory, rejects"
         " writes and doesn't connect to other nodes.",
     ),
     Explanation(
@@ -195,7 +197,7 @@ REASONS = (
         "Redis isn't working",
         "Reads and writes continue to work, but a standby worker can't take over, and Channels"
         " consumers may miss messages.",
-        "Check that Redis is running and isn't full.",
+        "Check that Redis is running and isn't full. The worker logs the error as `lease_failing`.",
     ),
     Explanation(
         "refused",
@@ -203,7 +205,7 @@ REASONS = (
         "This node is new, and a bootstrap peer responds, but the two can't connect. Either one"
         " rejects the other, or the peer redirects to a URL that doesn't work from here. This node"
         " is not ready, and doesn't start a second cluster.",
-        "Give this node the same cluster key and cluster name as the peer.",
+        "Give this node the same cluster key and cluster name as the peer, and an ID of its own.",
     ),
     Explanation(
         "shared-url",
@@ -211,15 +213,15 @@ REASONS = (
         "The listed members announce the same GOSSIP_PUBLIC_URL as this node, for example because"
         " a node's settings were copied to another machine. Other nodes can't choose which of them"
         " they reach at that URL.",
-        "Set GOSSIP_PUBLIC_URL on each node to that node's own address, and restart it.",
+        "Set GOSSIP_PUBLIC_URL on each node to its own address (or `none` behind NAT), and restart it.",
     ),
     Explanation(
         "slow",
         "Some members receive messages too slowly",
         "The listed members receive application messages more slowly than this node sends them."
         " They may receive messages late or miss some, and a message addressed to one of them may"
-        " be rejected. Other members aren't delayed.",
-        "Check the network and load of those members.",
+        " be rejected. Writes reach them late too. Other members aren't delayed.",
+        "Check the network and load of those members, or send fewer messages.",
     ),
     Explanation(
         "settings",
@@ -269,7 +271,7 @@ REASONS = (
         "This node can't connect to the listed members, although other nodes are connected to"
         " them.",
         "Check HOST on those members. If it is a loopback address, as it is by default, they accept"
-        " connections only from their own machine. Otherwise, check for a firewall.",
+        " connections only from their own machine. Then check GOSSIP_PUBLIC_URL and the firewall.",
     ),
     Explanation(
         "worker",
@@ -277,7 +279,7 @@ REASONS = (
         "The worker, which is the process that runs this node, doesn't respond. Writes fail, and"
         " reads may return old values.",
         "The worker may be busy or loading its keys, or a standby may be taking over. If no worker"
-        " is running, start `python manage.py rungossip`.",
+        " is running, start `python manage.py rungossip --no-web`. If you use Redis, check it too.",
     ),
     OTHER,
 )

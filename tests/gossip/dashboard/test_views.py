@@ -239,9 +239,9 @@ async def test_help_page_explains_every_health_reason(client: httpx.AsyncClient)
     answer = await client.get("/help")
     for word in REASONS:
         assert word is OTHER or f'<section id="{word.name}">' in answer.text
-    documented = (PROJECT / "docs/operating/troubleshooting.md").read_text().split("| Reason |")[1]
-    rows = re.findall(r"^\| `([a-z-]+)` \|", documented.split("\n\n")[0], re.MULTILINE)
-    assert set(rows) == {word.name for word in REASONS} - {"other"}
+    page = (PROJECT / "docs/operating/troubleshooting.md").read_text()
+    [listed] = re.findall(r"^The health reasons are .*", page, re.MULTILINE)
+    assert set(re.findall(r"`([a-z-]+)`", listed)) == {word.name for word in REASONS} - {"other"}
 
 
 def test_every_status_and_reason_is_explained_exactly_once() -> None:

@@ -1,4 +1,14 @@
-"""The limit on failed logins to the admin of a standalone node."""
+"""The limit on failed logins to the admin of a standalone node.
+
+`gossip.utils.client_identity` decides whose attempt a login is:
+
+- Behind a proxy on the node's machine, whether it connects through TCP or a Unix socket, the client
+  is the last address in `X-Forwarded-For`, which is the one that the proxy added.
+- A proxy on another machine counts as one client, even with Daphne's `--proxy-headers` option,
+  unless it is listed in uvicorn's `--forwarded-allow-ips`.
+- Behind several proxies, the last address belongs to a proxy, so all clients share one limit. To
+  avoid that, the last proxy must send the client's address, as with nginx's `set_real_ip_from`.
+"""
 
 import threading
 import time

@@ -78,7 +78,7 @@ class NodeSettings:
         "GOSSIP_BOOTSTRAP_PEERS",
         parsers.list_of(parsers.endpoint()),
         "Comma-separated WebSocket URLs of the nodes to contact in order to join a cluster."
-        " Without any, this node waits for others to connect.",
+        " Without any, a node that has no data starts a new cluster, and is ready at once.",
         engine=True,
     )
     """The URLs to contact in order to join a cluster. `load` removes this node's own URL."""

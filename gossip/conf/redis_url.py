@@ -108,7 +108,7 @@ def _refuse_unknown(options: Mapping[str, str], scheme: str) -> None:
     if scheme.startswith("rediss"):
         known |= _TLS_OPTIONS
     if not known.issuperset(options):
-        raise UrlFault(f"Unknown option. {scheme}:// URLs accept {', '.join(sorted(known))}.")
+        raise UrlFault(f"Unknown option ({scheme}:// URLs accept {', '.join(sorted(known))}).")
 
 
 def _path(scheme: str, path: str) -> tuple[str | None, str]:

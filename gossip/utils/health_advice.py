@@ -171,7 +171,7 @@ REASONS = (
     Explanation(
         "offline",
         "This node is serving a backup",
-        "This node was started with `--offline`. It serves the contents of a directory, rejects"
+        "This node was started with --offline. It serves the contents of a directory, rejects"
         " writes and doesn't connect to other nodes.",
     ),
     Explanation(
@@ -213,7 +213,7 @@ REASONS = (
         "The listed members announce the same GOSSIP_PUBLIC_URL as this node, for example because"
         " a node's settings were copied to another machine. Other nodes can't choose which of them"
         " they reach at that URL.",
-        "Set GOSSIP_PUBLIC_URL on each node to its own address (or `none` behind NAT), and restart it.",
+        "Set GOSSIP_PUBLIC_URL to each node's own address (`none` behind NAT), and restart it.",
     ),
     Explanation(
         "slow",

@@ -12,8 +12,8 @@ from weakref import WeakSet
 
 import msgspec
 from django.conf import settings
+from websockets import ConnectionClosed, ConnectionClosedOK, InvalidHandshake, InvalidStatus
 from websockets.asyncio.client import ClientConnection, connect, unix_connect
-from websockets.exceptions import ConnectionClosed, ConnectionClosedOK, InvalidHandshake
 
 from gossip.core.client_rules import SETTLE_TIMEOUT
 from gossip.core.errors import GossipError, Unavailable, WriteUnanswered
@@ -57,6 +57,7 @@ often, because a thousand members take 300 kB.
 The worker's snapshot in Django's cache can't replace these results, because Redis may be down too,
 and not every node has a snapshot.
 """
+_OTHER_RELEASE: Final = "the worker runs another release. Restart all processes of this node"
 
 _log = get_logger()
 
@@ -534,4 +535,6 @@ async def _open_connection(address: Address, path: str) -> ClientConnection:
         # The text of the error would include the worker's address.
         raise Unavailable(no_worker(os.strerror(error.errno) if error.errno else "")) from error
     except (InvalidHandshake, ConnectionClosed) as error:
+        if isinstance(error, InvalidStatus) and error.response.status_code == 404:
+            raise Unavailable(_OTHER_RELEASE) from error
         raise Unavailable(no_worker(str(error))) from error

@@ -49,8 +49,13 @@ from gossip.runtime.message_queue import SendRefused
 from gossip.runtime.streams.listeners import Gap, Message, Topics
 from gossip.runtime.streams.watch import Change, ChangeFilter, WatchEnded, WatchRefused
 from gossip.runtime.tasks import Tasks
+from gossip.version import __version__
 
-CALLS: Final = "/calls"
+CALLS: Final = f"/calls/{__version__}"
+"""The path for method calls. It contains the version, so that only one release can connect.
+
+Processes of different releases might otherwise misread each other without an error.
+"""
 STREAM: Final = "/stream"
 """The path for one listing of entries."""
 SUBSCRIPTIONS: Final = "/subscriptions"

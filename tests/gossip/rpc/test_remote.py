@@ -10,14 +10,16 @@ import msgspec
 import pytest
 from django.db import connections
 
+from gossip import __version__
 from gossip.core.errors import Unavailable, WriteUnanswered, WriteUnconfirmed
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import MemberFilter, Stats
 from gossip.rpc import client as upstream
-from gossip.rpc import remote
+from gossip.rpc import protocol, remote
 from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.protocol import Worker
+from gossip.rpc.server import local_address
 from gossip.rpc.snapshot import parse, take
 from gossip.runtime.interfaces import STEP
 from gossip.runtime.streams.watch import ChangeFilter, WatchEnded
@@ -63,6 +65,22 @@ async def test_unexpected_worker_exception_during_write_raises_write_unanswered(
     monkeypatch.setattr(world.node, call[0], write)
     with pytest.raises(WriteUnanswered):
         await getattr(world.remote, call[0])(*call[1:])
+
+
+async def test_worker_of_another_release_is_refused(world: World, monkeypatch) -> None:
+    """The two processes might otherwise misread each other's listings and messages."""
+
+    async def find():
+        return local_address(world.path)
+
+    monkeypatch.setattr(protocol, "CALLS", protocol.CALLS.replace(__version__, "0.13.0"))
+    other = upstream.RpcClient(find)
+    await other.begin()
+    connected, why = other.connected, other.last_error
+    await other.close()
+    await world.stop()
+    assert not connected
+    assert "runs another release" in why
 
 
 async def test_reads_fall_back_to_database_after_worker_stops(world: World) -> None:

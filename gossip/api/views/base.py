@@ -76,6 +76,8 @@ class NodeView(APIView):
     """Whether to send `Gossip-Stale` when the node's keys or members may be out of date."""
     lists_keys = False
     """Whether `GET` returns a listing of keys, which may need `Gossip-Stale: partial`."""
+    stale: str | None = None
+    """The `Gossip-Stale` value of a listing, saved before a later call to the node replaces it."""
     inconclusive_errors: tuple[type[Exception], ...] = ()
     """The exceptions after which the response must have `"effect": "unknown"`.
 
@@ -107,7 +109,7 @@ class NodeView(APIView):
         vars(self).pop("head", None)
         if self.sends_stale:
             listing = self.lists_keys and request.method in {"GET", "HEAD"}
-            if stale := mark(listing=listing):
+            if stale := self.stale or mark(listing=listing):
                 # Convert the enum to a plain `str`, because WSGI rejects subclasses of `str`.
                 _flag_as_outdated(response, STALE, str(stale))
         if request.method == "HEAD":

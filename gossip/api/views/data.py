@@ -43,6 +43,7 @@ from gossip.core.replica.owned_keys import owner_of
 from gossip.core.stats import Overview
 from gossip.core.wire.encoding import encode_entry
 from gossip.services.batches import abatch_counted, amerge_counted, checked_count
+from gossip.services.cluster import mark
 from gossip.services.writes import adelete_counted, aset_counted
 from gossip.transfer.formats.export import FIRST_LINE, last_line
 
@@ -164,6 +165,7 @@ class StateView(NodeView):
         found = await prefetch(
             scopes.slices(rights_of(request), **query, tombstones=True, partial=True)
         )
+        self.stale = mark(listing=True)
         # Read the key count for `dataCount` after `prefetch`, which may wait for the node's initial
         # sync. A count from before the sync wouldn't match the listing.
         overview = await services.aoverview()
@@ -191,6 +193,7 @@ class ExportView(NodeView):
         """Export all entries and tombstones, in the format of an export file."""
         query = self.query.read(request)
         found = await prefetch(scopes.slices(rights_of(request), **query, tombstones=True))
+        self.stale = mark(listing=True)
         if not query["partial"]:
             _require_all_keys(await services.aoverview())
         return chunked(_lines(found), "application/x-ndjson")

@@ -49,6 +49,21 @@ async def test_node_with_incomplete_data_adds_stale_header_only_to_listings(
     assert await marks(client, *LISTINGS) == {"behind"}
 
 
+@pytest.mark.parametrize("path", LISTINGS)
+async def test_listing_from_database_stays_marked_although_worker_answers_next_call(
+    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch, path: str
+) -> None:
+    overview = fake.overview
+
+    async def answered_by_worker():
+        fake.stale = None
+        return await overview()
+
+    monkeypatch.setattr(fake, "overview", answered_by_worker)
+    fake.stale = "worker"
+    assert (await client.get(path)).headers.get("Gossip-Stale") == "worker"
+
+
 async def test_browser_may_not_store_stale_or_aged_response(
     client: httpx.AsyncClient, fake: FakeNode
 ) -> None:

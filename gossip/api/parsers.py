@@ -245,7 +245,7 @@ def body(request: HttpRequest, max_bytes: int = MAX_BODY) -> bytes:
 def _utf8(sent: bytes, charset: str) -> bytes:
     """Remove any byte-order mark from a body. Raise `ParseError` if the body isn't UTF-8."""
     # Text in another encoding can also be valid UTF-8, in which it means something else.
-    if charset.lower() not in {"utf-8", "utf8"} and not sent.isascii():
+    if charset.lower() not in {"utf-8", "utf8", "us-ascii", ""} and not sent.isascii():
         raise _WrongEncoding(f"The body's encoding must be UTF-8, but Content-Type says {charset}")
     # JSON never contains a NUL byte, but ASCII characters in UTF-16 and UTF-32 do.
     if b"\0" in sent:

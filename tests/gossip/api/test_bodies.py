@@ -33,6 +33,13 @@ async def test_utf8_body_is_stored_without_byte_order_mark(
     assert stored.raw == VALUE
 
 
+@pytest.mark.parametrize("charset", ["", "us-ascii"])
+async def test_utf8_body_may_declare_charset_in_which_it_has_no_other_meaning(client, charset):
+    headers = {"Content-Type": f"application/json; charset={charset}"}
+    await client.put("/gossip/data/k", content='"é"'.encode(), headers=headers)
+    assert (await client.get("/gossip/data/k")).json()["data"] == "é"
+
+
 async def test_ascii_body_may_declare_another_charset(client: httpx.AsyncClient) -> None:
     headers = {"Content-Type": "application/json; charset=iso-8859-1"}
     answer = await client.put("/gossip/data/k", content=b'"plain"', headers=headers)

@@ -27,7 +27,7 @@ class UnusableFile(Exception):
     """A file can't be used. The message gives the problem and its remedy in full sentences.
 
     The message must not quote a line or a value from the file, which may be a secret. It becomes
-    part of a health reason, and `/readyz` can show those to anyone.
+    part of a health reason, which every client that may read can see.
     """
 
 

@@ -210,11 +210,7 @@ class Links:
     def open(self, link: LinkId, dialed: str | None, loopback: bool, now: Instant) -> Link:
         """Create and register a link for a new connection."""
         opened = Link(
-            id=link,
-            dialed=dialed,
-            loopback=loopback,
-            opened=now.monotonic,
-            received=now.monotonic,
+            id=link, dialed=dialed, loopback=loopback, opened=now.monotonic, received=now.monotonic
         )
         self._links[link] = opened
         return opened

@@ -351,11 +351,7 @@ class Runner:
         return None
 
     async def _serve_as_client(
-        self,
-        held: AsyncExitStack,
-        until_won: AsyncExitStack,
-        *,
-        wait: bool = True,
+        self, held: AsyncExitStack, until_won: AsyncExitStack, *, wait: bool = True
     ) -> None:
         """Start serving requests as a client of the worker, even if no worker responds yet.
 

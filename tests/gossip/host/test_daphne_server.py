@@ -27,7 +27,7 @@ pytestmark = pytest.mark.slow
 APPLICATION = """
 import asyncio, types
 from django.conf import settings
-from gossip.host import daphne_command
+from gossip.host.entry import daphne_command
 
 settings.configure(GOSSIP=types.SimpleNamespace(admission=None))
 daphne_command.install()

@@ -13,7 +13,7 @@ from tests.support.waiting import PROMPTLY, eventually
 APPLICATION = """
 import asyncio, contextvars
 from django.conf import settings
-from gossip.host import daphne_command
+from gossip.host.entry import daphne_command
 from gossip.utils.client_identity import Client
 
 user = contextvars.ContextVar("user")

@@ -32,11 +32,11 @@ def test_line_with_value_or_deleted_is_decoded(field, value):
 def test_number_of_unknown_fields_is_limited():
     names = [f"zz{number}" for number in range(MAX_UNKNOWN_FIELDS)]
     check_names(names)
-    with pytest.raises(EntryFault, match="`zzz` is no field"):
+    with pytest.raises(EntryFault, match="`zzz` isn't a field"):
         check_names([*names, "zzz"])
 
 
 def test_strict_check_rejects_any_unknown_field():
     check_names(["key", "value"], strict=True)
-    with pytest.raises(EntryFault, match="`zzz` is no field"):
+    with pytest.raises(EntryFault, match="`zzz` isn't a field"):
         check_names(["key", "zzz"], strict=True)

@@ -8,7 +8,6 @@ import pytest
 from gossip.conf import load
 from gossip.host.election import lease_election
 from gossip.host.election.lease_election import LeaseElection
-from gossip.rpc.server import RpcServer
 from tests.support.fakes.fake_node import FakeNode
 
 
@@ -29,8 +28,8 @@ async def test_successor_requires_valid_lease_and_polling_connected_standby(
     monkeypatch.setattr(lease_election, "Lease", Mock(return_value=lease))
     monkeypatch.setattr(lease_election, "worker_hosts", lambda _: ("127.0.0.1", "127.0.0.1"))
     monkeypatch.setattr(lease_election.snapshot_cache, "publish_snapshots", lambda *_: AsyncMock())
-    monkeypatch.setattr(RpcServer, "standbys", connected)
     settings = replace(load({}, tmp_path), data_dir=tmp_path, worker_port=0)
     election = LeaseElection(settings, Mock(), Mock(), "a")
     async with election.lead(Mock(interface=FakeNode(), incarnation=1), 1):
+        election._servers[0].standbys = connected
         assert election.has_successor is expected

@@ -129,7 +129,7 @@ def test_format_option_resolves_ambiguous_file() -> None:
         pytest.param('{"a":' + "[" * 10**6, "nested too deep", id="deeper"),
         pytest.param('{"a":' + "1" * 5_000 + "}", "out of range", id="digits"),
         (text(LISTED) + '{"key": "c"\n{}', "line 4: .*begins at line 3"),
-        (text(LISTED) + '{"key": "c", "value": 1, "ttl": 5}', "line 3: .*`ttl` is no field"),
+        (text(LISTED) + '{"key": "c", "value": 1, "ttl": 5}', "line 3: .*`ttl` isn't a field"),
         (text(LISTED) + '{"key": "c", "value": 1, "expiresAt": "x"}', "line 3: .*`expiresAt`"),
         (text([*LISTED, {"entries": 2}]), "line 3: .*first line is missing"),
         (text([FIRST, {"key": "a", "value": 1}]), "line 2: .*`version` must be"),

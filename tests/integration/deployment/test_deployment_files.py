@@ -16,6 +16,7 @@ import pytest
 from gossip.conf.variables import VARIABLES
 from tests.integration.deployment.admin_login import log_in
 from tests.integration.deployment.strangers import assert_cannot_join, assert_serves_only_probes
+from tests.integration.deployment.systemd_units import FILES, load_unit, options_of
 from tests.support.child_process import ROOT, run_python
 from tests.support.clients.node_client import Client, dialed
 from tests.support.clients.tls_client import TlsClient, dialed_by_tls
@@ -34,7 +35,6 @@ from tests.support.servers.decoy_service import Trap
 from tests.support.servers.nginx import NAME, Nginx, below_a_path, nginx
 from tests.support.waiting import DEADLINE, eventually
 
-FILES = ROOT / "docs" / "deployment"
 TOKEN = "a-token-of-the-test"
 OTHERS = {
     *("POSTGRES_DB", "POSTGRES_PASSWORD", "POSTGRES_USER"),  # of the database's own image
@@ -290,16 +290,19 @@ def test_deployment_files_use_only_known_variables(file: str) -> None:
     assert named - known == set()
 
 
-def test_systemd_units_set_restart_always() -> None:
-    units = [file.read_text() for file in FILES.glob("*.service")]
-    assert [re.findall(r"^Restart=(.*)", unit, re.MULTILINE) for unit in units] == [["always"]] * 3
+@pytest.mark.parametrize("unit", sorted(path.name for path in FILES.glob("*@.service")))
+def test_systemd_units_share_hardening_and_always_restart(unit: str) -> None:
+    def shared_options(name: str) -> dict[str, str]:
+        own = {"Description", "After", "Environment", "ExecStart"}
+        return {option: value for option, value in options_of(name).items() if option not in own}
+
+    assert shared_options(unit) == shared_options("gossipnode.service")
+    assert shared_options(unit)["Restart"] == "always"
 
 
-@pytest.mark.parametrize("file", sorted(FILES.glob("*.service")), ids=lambda path: Path(path).name)
+@pytest.mark.parametrize("unit", ["gossipnode", "gossipnode-web@3001", "gossipnode-worker@1"])
 @pytest.mark.full
-def test_systemd_units_run_valid_commands(file: Path) -> None:
-    (command,) = re.findall(
-        r"^ExecStart=/opt/gossipnode/\.venv/bin/python (.*)$", file.read_text(), re.MULTILINE
-    )
-    done = run_python(*command.split(), "--help")
-    assert "GOSSIP_REDIS_URL" in done.stdout
+def test_systemd_units_run_valid_commands(unit: str) -> None:
+    python, *arguments = load_unit(unit, "").command
+    assert python == "/opt/gossipnode/.venv/bin/python"
+    assert "GOSSIP_REDIS_URL" in run_python(*arguments, "--help").stdout

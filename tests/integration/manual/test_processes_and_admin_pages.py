@@ -1,4 +1,7 @@
-"""Runs the commands of docs/operating/processes.md and docs/operating/admin.md."""
+"""Runs the commands of docs/operating/processes.md and docs/operating/admin.md.
+
+The recipe with systemd units is tested in tests/integration/deployment/test_daphne_units.py.
+"""
 
 import re
 import socket
@@ -17,12 +20,19 @@ pytestmark = pytest.mark.full
 TOKEN = "a-token-of-the-test"
 
 
-def test_documented_daphne_and_worker_setup_serves_writes_and_admin(
+def test_documented_admin_user_sees_write_to_daphne_and_worker_without_redis(
     manual_shell: CheckoutShell,
 ) -> None:
     program("curl")
     manual_shell.run_example(Command("make run"))
-    manual_shell.run_pages("docs/operating/processes.md", "docs/operating/admin.md")
+    peers = "GOSSIP_BOOTSTRAP_PEERS=ws://localhost:3001/ws"
+    for command in (
+        Command(f"PORT=3004 {peers} .venv/bin/python manage.py rungossip --no-web"),
+        Command(f"{peers} .venv/bin/daphne -p 3004 gossipnode.asgi:application"),
+        Command("curl -s http://localhost:3004/gossip/health", '…"status":"healthy"…'),
+    ):
+        manual_shell.run_example(command)
+    manual_shell.run_pages("docs/operating/admin.md")
     gossipnode = ".venv/bin/python -m gossipnode"
     manual_shell.run_example(Command(f"{gossipnode} set flags/dark on --url http://localhost:3004"))
     manual_shell.run_example(Command(f"{gossipnode} wait flags/dark --timeout 10", "on"))
@@ -36,7 +46,6 @@ def test_worker_info_example_shows_active_worker_of_node_with_redis(
     manual_shell: CheckoutShell,
 ) -> None:
     program("curl")
-    # Only a node with Redis has this metric, and the page's console blocks start no such node.
     example = re.search(
         r"```shell\n(curl .*gossip_worker_info.*)\n```\n\n```text\n(.*)\n```",
         text_of("docs/operating/processes.md"),

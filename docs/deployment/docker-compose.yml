@@ -20,6 +20,14 @@
 # The volumes keep your data.
 #
 #   docker compose -f docs/deployment/docker-compose.yml down
+#
+# nginx looks up the IP addresses of the web containers only when it starts. After you replace a web
+# container, restart nginx:
+#
+#   docker compose -f docs/deployment/docker-compose.yml restart nginx
+#
+# To collect metrics, add a read-only token to .env as GOSSIP_READ_TOKENS. Connect Prometheus to the
+# Docker network gossipnode_default, and scrape web-1:3001 and web-2:3001 with that token.
 
 name: gossipnode
 

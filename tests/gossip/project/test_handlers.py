@@ -109,7 +109,7 @@ async def test_admin_cross_origin_check_applies_with_force_script_name(settings)
     )
     answer = await ask(long_path(ApiHandler()), asked)
     assert answer.status == 403
-    assert b"may not use the admin" in answer.body
+    assert b"can't use the admin" in answer.body
 
 
 @pytest.mark.parametrize(("embedded", "status"), [(False, 400), (True, 404)])

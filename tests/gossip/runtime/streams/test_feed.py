@@ -182,7 +182,7 @@ async def test_value_larger_than_resume_buffer_prevents_resuming() -> None:
 async def test_watcher_beyond_limit_is_rejected() -> None:
     feed = Feed()
     watches = [begin(feed) for _ in range(WATCHERS)]
-    with pytest.raises(WatchRefused, match=str(WATCHERS)):
+    with pytest.raises(WatchRefused, match=f"{WATCHERS:,}"):
         begin(feed)
     watches[0].close()
     watches[0].close()

@@ -1,6 +1,6 @@
 """Chooses what a process does for its node.
 
-`choose` follows the table "What each command does" in docs/operating/processes.md.
+`choose` follows the rules that `manage.py rungossip --help` describes.
 """
 
 from enum import Enum, auto

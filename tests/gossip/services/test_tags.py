@@ -67,5 +67,5 @@ class TestTags:
         assert (getattr(caught.value, "reason", None), services.tags()) == (reason, {})
 
     def test_search_with_invalid_tag_name_is_rejected(self) -> None:
-        with pytest.raises(services.EntryFault, match="the name of a tag"):
+        with pytest.raises(services.EntryFault, match="a tag's name"):
             found(tag="role:signer")

@@ -57,7 +57,6 @@ often, because a thousand members take 300 kB.
 The worker's snapshot in Django's cache can't replace these results, because Redis may be down too,
 and not every node has a snapshot.
 """
-_OTHER_RELEASE: Final = "the worker runs another release. Restart all processes of this node"
 
 _log = get_logger()
 
@@ -536,5 +535,5 @@ async def _open_connection(address: Address, path: str) -> ClientConnection:
         raise Unavailable(no_worker(os.strerror(error.errno) if error.errno else "")) from error
     except (InvalidHandshake, ConnectionClosed) as error:
         if isinstance(error, InvalidStatus) and error.response.status_code == 404:
-            raise Unavailable(_OTHER_RELEASE) from error
+            raise Unavailable(protocol.OTHER_RELEASE) from error
         raise Unavailable(no_worker(str(error))) from error

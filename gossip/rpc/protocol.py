@@ -56,6 +56,7 @@ CALLS: Final = f"/calls/{__version__}"
 
 Processes of different releases might otherwise misread each other without an error.
 """
+OTHER_RELEASE: Final = "the worker runs another release. Restart all processes of this node"
 STREAM: Final = "/stream"
 """The path for one listing of entries."""
 SUBSCRIPTIONS: Final = "/subscriptions"

@@ -17,6 +17,7 @@ from gossip.rpc.read_cache import MAX_BYTES
 from tests.integration.node_settings import SETTINGS
 from tests.support.clients.raw_sockets import listens
 from tests.support.network.ports import free_port
+from tests.support.nodes import earlier_releases
 from tests.support.nodes.multi_process_node import ScaledNode
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.sites.python_process import Shell, shell
@@ -240,6 +241,19 @@ def test_reads_fall_back_to_database_while_node_is_down_or_frozen(
     eventually(lambda: reader("services.set('k', 3)").startswith("NoEngine"))
     with shell(node) as recycled:
         assert recycled(reads) == [2, None, ["k"], ["k"]]
+
+
+@pytest.mark.full
+def test_process_names_cause_if_worker_runs_another_release(tmp_path: Path) -> None:
+    old = NodeProcess(free_port(), tmp_path / "node")
+    code = earlier_releases.checkout(tmp_path / "code", earlier_releases.NEWEST_RELEASE)
+    earlier_releases.run_from(old, code)
+    with old:
+        old.client.set("k", 1)
+        with shell(old) as reader:
+            assert reader("value('k'), services.cluster.mark()") == [1, "worker"]
+            assert "runs another release" in reader("services.set('k', 2)")
+            assert "runs another release" in " ".join(reader("logged"))
 
 
 READS = "value('k'), list(services.get_many(['k', 'absent'])), len(list(services.entries()))"

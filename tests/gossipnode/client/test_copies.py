@@ -80,7 +80,7 @@ def test_replication_timeout_raises_unconfirmed_without_trying_another_node(
     clients = [connect([url(first), url(second)], timeout=3) for _ in WRITES]
 
     def write(kind: str, client: Client, key: str) -> None:
-        with pytest.raises(Unconfirmed, match="is made") as raised:
+        with pytest.raises(Unconfirmed, match="was saved") as raised:
             WRITES[kind](client, key, 2)
         assert (raised.value.copies, first.client.data(key)) == (1, result_of(kind, key))
 

@@ -326,7 +326,7 @@ def test_read_raises_and_creates_no_database_if_node_never_ran(node: NodeProcess
     with shell(node) as reader:
         error = reader("value('k')")
     assert error.startswith("NoEngine")
-    assert f"GOSSIP_DATA_DIR={node.data_dir}:" in error
+    assert f"GOSSIP_DATA_DIR={node.data_dir}." in error
     assert "rungossip" in error
     assert not list(node.data_dir.glob("*.sqlite3"))
 

@@ -10,6 +10,7 @@ from threading import Thread
 
 import msgspec
 import pytest
+from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import connect
 from websockets.sync.connection import Connection
@@ -137,6 +138,7 @@ def test_reflected_authentication_proof_is_rejected(start: Callable[..., NodePro
             "id": "mirror",
             "nodeKey": hello["nodeKey"],
             "nonce": "AA==",
+            "share": X25519PrivateKey.generate().public_key().public_bytes_raw(),
             "urls": [url(port)],
             "keys": [key.name] if (key := read_key(KEY)) else [],
         }

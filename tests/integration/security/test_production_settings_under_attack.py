@@ -166,8 +166,15 @@ def spoil(meddler: Meddler, fault: Callable[[bytes], list[bytes]], machines: lis
     """Tamper with one frame, and wait until a node closes the connection for failed decryption."""
     before = sum(ask(machines, undecrypted))
     meddler.faults[:] = [fault]
+
+    def is_noticed() -> bool:
+        # Only the next frame reveals a dropped one. An idle connection would be replaced before
+        # that, perhaps by one that the first node opens, which bypasses the proxy.
+        machines[0].run(lambda: Client(PORT).set("traffic", 1))
+        return sum(ask(machines, undecrypted)) > before
+
     # Give up early, so that the caller has time to try another frame.
-    return eventually(lambda: sum(ask(machines, undecrypted)) > before, within=15)
+    return eventually(is_noticed, within=15)
 
 
 def start(stack: ExitStack, directory: Path) -> list[Machine]:

@@ -307,7 +307,7 @@ def test_warning_about_using_development_database_in_production_names_postgres_d
     [warning] = [it for it in site.evaluate("value('k'), logged")[1] if "development_store" in it]
     site.deploy(GOSSIP_FOUND_AFTER="never")
     for advice in warning, site.evaluate("value('k')"):
-        assert re.search(f"{name}.*another database", advice)
+        assert re.search(f"{name} to an empty database", advice)
 
 
 def test_write_refuses_to_start_development_node_if_database_lists_other_members(site, tmp_path):

@@ -30,10 +30,10 @@ class MemoryNode:
     the pytest fixture `gossip`. To read and write keys, use `gossip.services` as usual.
     """
 
-    def __init__(self, engine: ScopedEngine) -> None:
+    def __init__(self, engine: ScopedEngine, background: BackgroundLoop) -> None:
         self._scoped = engine
         self._engine = engine.engine
-        self._background = engine.background
+        self._background = background
 
     def set_member(self, node_id: str, status: str = "active", **record: Any) -> None:
         """Add a fake member to the cluster, or change one.
@@ -236,7 +236,7 @@ def _started() -> Iterator[MemoryNode]:
         engine = ScopedEngine(background, ISOLATION.state())
         try:
             registry.register(engine)
-            _current.append(node := MemoryNode(engine))
+            _current.append(node := MemoryNode(engine, background))
             yield node
         finally:
             _current.clear()

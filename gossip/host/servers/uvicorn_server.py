@@ -50,6 +50,7 @@ STALLED: Final = 60
 SHUTDOWN_TIMEOUT: Final = 0.5
 """Seconds to finish pending requests once the node has stopped."""
 
+_SERVER: Final = b"server", b"uvicorn"
 _EVENTS: Final = b"Content-Type", b"text/event-stream"
 _TOO_MANY_LINKS: Final = error_json(503, "Too many WebSockets", "overloaded")
 
@@ -143,7 +144,7 @@ class RequestGuard:
         async def respond(message: Message) -> None:
             if message["type"] == "http.response.start":
                 date = _date_header(int(time.time()))
-                message = {**message, "headers": [date, *message.get("headers", ())]}
+                message = {**message, "headers": [date, _SERVER, *message.get("headers", ())]}
                 connection.answered = True
                 connection.streams_events = _EVENTS in message["headers"]
             elif connection.in_body and not message.get("more_body"):

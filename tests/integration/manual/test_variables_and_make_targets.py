@@ -17,7 +17,8 @@ OF_THE_COMMAND = {
 """Environment variables that belong to the `gossipnode` command and that a node doesn't read."""
 
 
-@pytest.mark.parametrize("page", PAGES, ids=name_of)
+# The changelog names the variables that were removed.
+@pytest.mark.parametrize("page", [it for it in PAGES if it.name != "CHANGELOG.md"], ids=name_of)
 def test_manual_mentions_only_existing_environment_variables(page: Path) -> None:
     named = set(re.findall(r"\b(?:GOSSIP|P2P|NODE)_[A-Z0-9_]+\b", page.read_text()))
     named.discard("NODE_EXTRA_CA_CERTS")  # Node.js reads this variable, on legacy nodes.

@@ -87,6 +87,9 @@ def of_0_7(directory, settings="", **variables):
     shutil.rmtree(shop.cwd / "gossipnode")
     shutil.copytree(current.cwd / "gossipnode", shop.cwd / "gossipnode")
     shutil.copy(current.cwd / "manage.py", shop.cwd)
+    if "DATABASE_URL" in variables:
+        # A node migrates only SQLite by itself.
+        shop.manage("migrate")
     return shop
 
 

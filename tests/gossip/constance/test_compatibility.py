@@ -53,11 +53,15 @@ def test_generated_operations_give_same_results_as_database_backend(site):
 @pytest.mark.parametrize(
     ("old_step", "new_step"), [(WRITE, READ), (READ, WRITE)], ids=["old", "new"]
 )
-def test_values_written_by_one_release_are_read_by_other(site, tmp_path, old_step, new_step):
+def test_values_written_by_one_release_are_read_by_other(tmp_path, old_step, new_step):
     # Release 0.7.0 escapes every non-ASCII character in a setting.
     old = earlier_releases.checkout(tmp_path / "old", "0.7.0")
+    site = Project(tmp_path / "site", {"settings.py": SETTINGS})
     for step in WRITE, READ:
+        # The writer needs a node of its own release. Its data then outlives that node.
+        earlier_releases.run_from(site, old if step is old_step is WRITE else None)
         prefix = "" if step is new_step else f"import sys; sys.path.insert(0, {str(old)!r})"
-        code, output = site.python("-c", prefix + GENERATE + step)
+        with site:
+            code, output = site.python("-c", prefix + GENERATE + step)
         assert code == 0, output
         assert (str(old) in output) == (step is old_step)

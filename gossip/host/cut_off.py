@@ -106,13 +106,13 @@ def _needs_key(node: NodeSettings, cause: str) -> StartRefused:
     python = shlex.quote(sys.executable)
     return StartRefused(
         f"This node needs a cluster key, because {cause}.\n"
-        "If you are upgrading a running cluster that has no key, or joining TypeScript nodes, set"
-        " GOSSIP_ADMISSION=off instead of a key. Anyone who can reach the node can then join.\n"
-        "Otherwise, create the key once, and copy the file to every machine:\n"
+        "Unless you are upgrading (see below), create the key once, and copy it to every machine:\n"
         f"    (umask 077; {python} -m gossipnode key >> ~/cluster.keys)\n"
         "Set this variable for every process of every node:\n"
         "    export GOSSIP_CLUSTER_KEYS_FILE=~/cluster.keys\n"
-        f"{_how_to_be_reached(node)}"
+        f"{_how_to_be_reached(node)}\n"
+        "To upgrade a running cluster that has no key, or to join TypeScript nodes, set"
+        " GOSSIP_ADMISSION=off instead of the key. Anyone who can reach the node can then join."
     )
 
 

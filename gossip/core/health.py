@@ -84,8 +84,7 @@ class Problem(StrEnum):
 def kind_of(reason: str) -> str:
     """Return the kind of problem at the start of a reason string.
 
-    The result is a plain string, because a process that runs another release may report kinds that
-    aren't in `Problem`.
+    The result is a plain string, so that a reason that isn't in `Problem` raises no error.
     """
     return reason.partition(":")[0]
 

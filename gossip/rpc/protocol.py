@@ -57,6 +57,7 @@ CALLS: Final = f"/calls/{__version__}"
 Processes of different releases might otherwise misread each other without an error.
 """
 OTHER_RELEASE: Final = "the worker runs another release. Restart all processes of this node"
+"""The error message for a worker that doesn't know the path `CALLS`."""
 STREAM: Final = "/stream"
 """The path for one listing of entries."""
 SUBSCRIPTIONS: Final = "/subscriptions"

@@ -33,6 +33,7 @@ def pages(browser, tmp_path_factory):
             pages = {name: visit.page.context.new_page() for name in paths}
             for name, page in pages.items():
                 page.goto(f"http://localhost:{web.port}/admin/gossip/{paths[name]}")
+            eventually(lambda: node.cached_status()["members"])
             node.workers[0].stop()
         eventually(lambda: "worker:" in pages["node"].request.get(pages["node"].url).text())
         yield pages

@@ -38,6 +38,7 @@ def test_page_follows_worker_and_shows_no_member_as_active_without_it(browser, t
 
         peer.bring_up()
         expect(page.locator("#counts")).to_have_text("2 active")
+        eventually(lambda: node.cached_status()["members"])
         worker.kill()
         peer.kill()
         expect(page.locator("#members .badge")).to_have_text(["unknown"] * 2)

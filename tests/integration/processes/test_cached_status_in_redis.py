@@ -9,7 +9,6 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any
 
 import pytest
 
@@ -17,11 +16,10 @@ from tests.gossip.cache.site.process import Site
 from tests.support.clients.node_client import dialed
 from tests.support.network.network_fault_proxy import Network
 from tests.support.network.ports import free_port
-from tests.support.nodes.multi_process_node import ScaledNode, Worker
+from tests.support.nodes.multi_process_node import STATUS_KEY, ScaledNode, Worker
 from tests.support.servers.redis_server import valkey
 from tests.support.waiting import eventually
 
-KEY = "{gossip}:cache:1:view"
 PATHS = ("/gossip/peers", "/gossip/stats", "/gossip/health")
 
 
@@ -31,12 +29,6 @@ def node() -> Iterator[ScaledNode]:
     with TemporaryDirectory(prefix="view-") as directory:
         settings = {"GOSSIP_INTERVAL": "500"}
         yield ScaledNode(Path(directory) / "node", web=1, workers=1, settings=settings)
-
-
-def cached(node: ScaledNode) -> Any:
-    stored = node.redis.call("GET", KEY)
-    assert stored is not None
-    return json.loads(stored)
 
 
 def restart_web(node: ScaledNode) -> None:
@@ -62,10 +54,11 @@ def test_web_process_started_while_worker_is_down_serves_node_status_cached_in_r
         client.set("key", 1)
         with dialed(client.port, "visitor") as peer:
             peer.join()
-            eventually(lambda: cached(node)["members"] and cached(node)["overview"]["live"])
+            eventually(lambda: node.cached_status()["members"])
+            eventually(lambda: node.cached_status()["overview"]["live"])
             worker.kill()
-        view = cached(node)
-        node.redis.call("SET", KEY, json.dumps(view | {"at": view["at"] - 600_000}))
+        view = node.cached_status()
+        node.redis.call("SET", STATUS_KEY, json.dumps(view | {"at": view["at"] - 600_000}))
         restart_web(node)
         for path in PATHS:
             answer = client.get(path)
@@ -92,12 +85,12 @@ def test_web_process_started_while_worker_is_down_serves_node_status_cached_in_r
 def test_invalid_node_status_in_redis_is_ignored_until_replaced(node: ScaledNode) -> None:
     with node:
         (client,) = node.clients
-        view = eventually(lambda: cached(node))
+        view = eventually(node.cached_status)
         node.workers[0].kill()
-        node.redis.call("SET", KEY, "[" * 100_000)
+        node.redis.call("SET", STATUS_KEY, "[" * 100_000)
         restart_web(node)
         assert [client.get(path).status for path in PATHS] == [503] * 3
-        node.redis.call("SET", KEY, json.dumps(view))
+        node.redis.call("SET", STATUS_KEY, json.dumps(view))
         eventually(lambda: client.get("/gossip/health").status == 200)
         assert client.health()["status"] == "degraded"
         assert "Traceback" not in node.web[0].output.read_text()
@@ -137,7 +130,7 @@ def test_redis_failure_loses_no_writes_and_fails_no_requests(
         assert failures == []
 
     with node:
-        eventually(lambda: cached(node))
+        eventually(node.cached_status)
         requests()
         if trouble == "emptied":
             for _ in range(50):
@@ -157,7 +150,7 @@ def test_redis_failure_loses_no_writes_and_fails_no_requests(
         if trouble != "emptied":
             request_until_logged("view_recovered", "lease_recovered")
             assert worker.output.read_text().count("view_failing") == 1
-        eventually(lambda: cached(node)["overview"]["live"] == len(written))
+        eventually(lambda: node.cached_status()["overview"]["live"] == len(written))
 
         worker.kill()
         worker.start()
@@ -170,7 +163,7 @@ def test_redis_failure_loses_no_writes_and_fails_no_requests(
 @pytest.mark.full
 def test_processes_stop_cleanly_while_redis_hangs(node: ScaledNode) -> None:
     with node:
-        eventually(lambda: cached(node))
+        eventually(node.cached_status)
         with node.redis.paused():
             eventually(lambda: "view_failing" in node.workers[0].output.read_text())
             for process in *node.workers, *node.web:
@@ -184,12 +177,12 @@ def test_worker_caches_node_status_on_new_primary_after_redis_failover(node: Sca
     for process in (*node.web, *node.workers):
         process.settings["GOSSIP_REDIS_URL"] = f"redis://127.0.0.1:{port}"
     with Network([(port, node.redis.port)]) as network, valkey() as other, node:
-        eventually(lambda: cached(node))
+        eventually(node.cached_status)
         # Simulate a Redis failover. New connections go to the other server, while the worker's open
         # connection stays with the old server, which becomes a read-only replica.
         network.lead(0, other.port)
         node.redis.call("REPLICAOF", "127.0.0.1", other.port)
-        eventually(lambda: other.call("EXISTS", KEY))
+        eventually(lambda: other.call("EXISTS", STATUS_KEY))
 
 
 def test_rejected_redis_password_is_not_logged(node: ScaledNode) -> None:
@@ -224,7 +217,7 @@ def test_node_status_is_cached_in_redis_without_cache_or_channel_layer_settings(
     with node:
         (client,) = node.clients
         assert client.get("/count/key").json == {"count": 1}
-        eventually(lambda: cached(node)["overview"]["live"])
+        eventually(lambda: node.cached_status()["overview"]["live"])
         node.workers[0].kill()
         restart_web(node)
         assert client.stats()["keys"] == 1

@@ -80,6 +80,8 @@ class Visit:
 
     def close(self) -> None:
         """Close the page; fail if there was an error or a request to another host."""
+        # The page keeps polling, so a route handler may be running when its response is disposed.
+        self.page.unroute_all(behavior="ignoreErrors")
         self._context.close()
         assert self.foreign == [], self.foreign
         assert self.complaints == [], self.complaints

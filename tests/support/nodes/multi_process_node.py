@@ -1,5 +1,6 @@
 """Runs a multi-process node (Redis, web processes and workers), alone or in a cluster."""
 
+import json
 import sys
 from collections.abc import Mapping
 from pathlib import Path
@@ -11,6 +12,9 @@ from tests.support.nodes.cluster import wait_for_equal_states
 from tests.support.nodes.node_process import Launch, NodeProcess, Startable
 from tests.support.servers.redis_server import Valkey
 from tests.support.waiting import DEADLINE, eventually
+
+STATUS_KEY = "{gossip}:cache:1:view"
+"""The Redis key in which the worker caches the node's status for the web processes."""
 
 
 class Worker(NodeProcess):
@@ -112,6 +116,12 @@ class ScaledNode(Startable):
             return active
 
         return eventually(taken_over)
+
+    def cached_status(self) -> Any:
+        """Return the status that the web processes serve if the worker stops now."""
+        stored = self.redis.call("GET", STATUS_KEY)
+        assert stored is not None
+        return json.loads(stored)
 
     def kill(self) -> None:
         """Kill all processes."""

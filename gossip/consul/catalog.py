@@ -262,7 +262,8 @@ def _consul_tags(text: str) -> list[str] | None:
     """Parse Consul tags from a JSON or comma-separated list. Return None if it is malformed."""
     tags = [tag for tag in map(str.strip, text.split(",")) if tag]
     if not (tags and tags[0].startswith("[")):
-        return tags
+        # Reject Traefik's `middlewares=zip,auth`, because splitting it would drop the `auth`.
+        return None if re.search(r"(?i)\.middlewares\s*=[^,]*,[^,=]+(,|$)", text) else tags
     try:
         return msgspec.json.decode(text, type=list[str])
     except msgspec.DecodeError:

@@ -20,7 +20,7 @@ from importlib import import_module
 from typing import Any, Final
 
 from django.conf import settings
-from django.core.management import BaseCommand, ManagementUtility, get_commands
+from django.core.management import BaseCommand, CommandError, ManagementUtility, get_commands
 from django.db import Error as DatabaseFailure
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
@@ -44,13 +44,6 @@ If the node's tables are in the same database, these commands first check that i
 
 Without the check, Django would print its advice about unapplied migrations before our error.
 """
-HARMS: Final = {
-    "flush": "`flush` deletes the node's keys and members, as well as the users and all other"
-    " rows.",
-    "loaddata": "If the fixture has rows of the app `gossip`, they replace the keys on this node"
-    " and on its peers. Pass `--exclude gossip` to skip those rows.",
-}
-"""Warnings for Django commands that can damage the node's data in the `default` database."""
 
 
 class _Commands(ManagementUtility):
@@ -61,8 +54,10 @@ class _Commands(ManagementUtility):
     def fetch_command(self, subcommand: str) -> BaseCommand:
         # Our commands can't be in `management/commands/`, because they would then replace Django's
         # commands in every site that installs our app.
-        if subcommand in HARMS and _shares_database():
-            _print_stderr(HARMS[subcommand])
+        if subcommand == "flush" and _shares_database():
+            _print_stderr("`flush` deletes the node's keys and members, as well as all other rows.")
+        if subcommand == "loaddata" and _shares_database():
+            _protect_node()
         if subcommand == "makemigrations" and _shares_database():
             # Create the data directory, because `makemigrations` opens the database and warns if
             # SQLite can't create the file.
@@ -117,6 +112,24 @@ def run(arguments: list[str]) -> None:
         raise
     finally:
         gc.enable()
+
+
+def _protect_node() -> None:
+    """Make `loaddata` fail at the first row of our app, if the database already has a node."""
+    from django.db.models.signals import pre_save
+
+    from gossip.stores.rows import stored_epoch
+
+    def check(sender: type, using: str, **_: Any) -> None:
+        if sender.__module__ == "gossip.models":
+            pre_save.disconnect(check)
+            if stored_epoch(using) is not None:
+                raise CommandError(
+                    "Nothing was loaded, because the fixture would replace this node's keys and"
+                    " members. Pass `--exclude gossip` to load only the other rows."
+                )
+
+    pre_save.connect(check, weak=False)
 
 
 def _has_added_migrations() -> bool:

@@ -158,12 +158,26 @@ def test_documented_procedure_restores_rows_from_backup_after_disk_loss(tmp_path
             assert "left_behind" not in shop.log()
 
 
+def test_loaddata_restores_keys_only_into_database_without_node(tmp_path):
+    shop, dump = filled(Shop(tmp_path / "shop")), str(tmp_path / "dump.json")
+    shop.manage("dumpdata", "shop", "gossip", "-o", dump)
+    with shop:
+        shop.client.set("flag", 2)
+    assert "Pass `--exclude gossip`" in shop.manage("loaddata", dump, status=1)
+    shop.manage("loaddata", dump, "--exclude", "gossip")
+    with shop:
+        assert shop.client.data() == {"flag": 2}
+
+    assert "deletes the node's keys" in shop.manage("flush", "--noinput")
+    shop.manage("loaddata", dump)
+    with shop:
+        assert (shop.orders(), shop.client.data()) == (["tea"], {"flag": 1})
+
+
 def test_dumpdata_loaddata_and_flush_do_not_touch_separate_node_database(tmp_path, database):
     laptop = filled(Shop(tmp_path / "laptop"))
     dump = str(tmp_path / "dump.json")
     laptop.manage("dumpdata", "shop", "gossip", "-o", dump)
-    assert "replace the keys on this node" in laptop.manage("loaddata", dump)
-    assert "deletes the node's keys" in laptop.manage("flush", "--noinput")
     shop = Shop(tmp_path / "shop", SEPARATE, **database)
     shop.manage("migrate")
     with shop:

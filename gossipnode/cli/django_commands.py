@@ -110,6 +110,8 @@ def _uses_url() -> bool:
     url, directory = os.environ.get("GOSSIP_URL"), os.environ.get("GOSSIP_DATA_DIR")
     # These variables configure a node, but they don't change the URL that a client uses.
     local = next(filter(os.environ.get, ("PORT", "DATABASE_URL")), None)
+    if os.environ["DJANGO_SETTINGS_MODULE"] != "gossipnode.settings":
+        local = "DJANGO_SETTINGS_MODULE"
     try:
         assigned = {} if url or directory else dotenv_assignments(Path())
     except ConfigurationError as error:

@@ -19,10 +19,6 @@ PROGRESS_INTERVAL: Final = 1.0
 """The minimum number of seconds between progress messages."""
 _ENDED: Final = "deleted or expired keys"
 _OWNED: Final = "keys that only their own node may write"
-_DELETE_HINT: Final = (
-    "To import only the file's values, use --restore or --overwrite. To import its deletes too, use"
-    " --delete."
-)
 
 T = TypeVar("T")
 
@@ -138,7 +134,10 @@ class ImportPlan:
         )
         sys.stderr.writelines(f"  {key!r}\n" for key in self._deleted)
         if not self.options.delete:
-            raise GossipError(f"Merging this export would delete {count}. {_DELETE_HINT}")
+            raise GossipError(
+                f"Merging this export would delete {count}. To import only the file's values, use"
+                " --restore or --overwrite. To import its deletes too, use --delete."
+            )
 
     def refuse_unchecked_deletes(self, why: str) -> None:
         """Raise `GossipError` if the source has deletes, unless `--delete` is set.
@@ -148,7 +147,8 @@ class ImportPlan:
         """
         if self._has_deletes and not self.options.delete:
             raise GossipError(
-                f"Can't check whether merging this export would delete keys. {why} {_DELETE_HINT}"
+                f"Can't check whether merging this export would delete keys. {why} Import into a"
+                " running node that is up to date, or use --delete to allow the deletes."
             )
 
     def note_value(self, key: str) -> None:

@@ -109,19 +109,29 @@ def compare_values(client: Client, plan: ImportPlan) -> None:
         for entry in plan.spool:
             _compare_value(client, plan, entry.key)
         return
+    for entry, _ in _with_values(client, plan):
+        plan.note_value(entry.key)
+
+
+def _with_values(client: Client, plan: ImportPlan) -> Iterator[tuple[Entry, object]]:
+    """Yield the plan's entry and the node's value for each key that both of them have."""
     first, last = plan.spool.span()
-    listed = (entry.key for entry in client.entries(_common_prefix(first, last)))
-    for key in Progress("compared").through(takewhile(lambda key: key <= last, listed)):
-        if plan.spool.get(key) is not None:
-            plan.note_value(key)
+    listed = takewhile(lambda held: held.key <= last, client.entries(_common_prefix(first, last)))
+    for held in Progress("compared").through(listed):
+        if (entry := plan.spool.get(held.key)) is not None:
+            yield entry, held.value
+
+
+def _stale(client: Client, plan: ImportPlan, *, partial: bool = False) -> str:
+    """Return the reason why the node's listings may omit keys, or an empty string."""
+    first, _ = plan.spool.span()
+    return client._call(page(first, limit=1, partial=partial)).stale  # noqa: SLF001  # only this command needs the header
 
 
 def _require_current(client: Client, plan: ImportPlan) -> None:
     """Raise `GossipError` if the cluster may have values that this node hasn't received."""
-    first, _ = plan.spool.span()
-    stale = client._call(page(first, limit=1)).stale  # noqa: SLF001  # only this command needs the header
     # `partial` means that some keys are corrupt, and the import handles those one by one.
-    if stale and stale != "partial":
+    if (stale := _stale(client, plan)) and stale != "partial":
         raise GossipError(
             "Can't check which keys already exist, because the node's data may be out of date"
             f" (Gossip-Stale: {stale}). Run `gossipnode health` to see why, or use --overwrite to"
@@ -141,7 +151,12 @@ def _compare_value(client: Client, plan: ImportPlan, key: str) -> None:
 
 def keep_types(client: Client, plan: ImportPlan) -> None:
     """Choose the types of Consul values, or raise if the node can't tell what a key holds."""
-    # Read each key, because a listing omits corrupt keys and those outside a token's scope.
+    many = sum(is_ambiguous(entry.data) for entry in plan.spool) > FEW
+    if many and not _stale(client, plan, partial=True):
+        for entry, value in _with_values(client, plan):
+            plan.keep_type(entry, json_text(value))
+        return
+    # Unlike a stale listing, a read fails if the node can't tell whether the key exists.
     for entry in Progress("compared", len(plan.spool)).through(plan.spool):
         try:
             if is_ambiguous(entry.data) and (held := client.get(entry.key)) is not None:

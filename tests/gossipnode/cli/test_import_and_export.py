@@ -143,6 +143,16 @@ def test_consul_import_keeps_json_types_of_existing_keys(
     assert found == texts | {"types/flag": False, "types/list": [2]}
 
 
+def test_large_consul_import_keeps_types_without_reading_each_key(run, node, monkeypatch):
+    keys = [f"many-types/{number}" for number in range(FEW + 1)]
+    node.client.set(keys[0], 1)
+    node.client.set(keys[1], "text")
+    monkeypatch.delattr(Client, "get")
+    pairs = [{"key": key, "flags": 0, "value": b64encode(b"5").decode()} for key in keys]
+    assert run("import", saved(pairs), "--overwrite", "--url", url(node)).code == 0
+    assert node.client.data("many-types/") == dict.fromkeys(keys, "5") | {keys[0]: 5}
+
+
 @pytest.mark.parametrize("source", ["export", "backup"])
 def test_import_with_restore_option_recovers_deleted_keys_under_prefix(
     run: Run, node: NodeProcess, script: Script, source: str
@@ -242,6 +252,7 @@ def test_merge_of_deletes_that_cannot_be_checked_requires_delete_option(run, sta
             done = run("import", file, *options, "--url", address)
         assert (done.code, sum(len(body["entries"]) for body in bodies)) == (code, sent)
         assert ("would delete keys" in done.errors) == (not options)
+        assert "--restore" not in done.errors
 
 
 def listed(**entries):
@@ -390,6 +401,7 @@ def test_import_uses_default_url_without_variables(run, node, monkeypatch):
     [
         {"PORT": "3002"},
         {"DATABASE_URL": "sqlite:///other"},
+        {"DJANGO_SETTINGS_MODULE": "shop.settings"},
         {"GOSSIP_DATA_DIR": ""},
         {"GOSSIP_DATA_DIR": "local", "GOSSIP_URL": "http://localhost:1"},
     ],

@@ -38,11 +38,14 @@ async def check(node: NodeSettings, role: Role) -> None:
             raise _needs_key(node, f"its GOSSIP_PUBLIC_URL is {node.gossip_public_url}")
         await _check_bootstrap_peers(node)
         await check_members(node, role)
-    # A site keeps running, because its own code doesn't need the HTTP API.
-    if node.local_http and node.exposure and not (node.has_tokens or node.embedded):
+    # A site keeps running, because its own code doesn't need the HTTP API. So does a worker, which
+    # can't know which address the web server listens on.
+    serves_api = role.has_port and not node.embedded
+    if serves_api and node.local_http and node.exposure and not node.has_tokens:
+        direct = " If there is no proxy, set HOST=0.0.0.0." if is_loopback(node.host) else ""
         raise StartRefused(
             f"With GOSSIP_HTTP_ACCESS=local, this node would serve nobody, because {node.exposure}."
-            " A proxy's visitors can look local, so set GOSSIP_API_TOKENS too."
+            f" A proxy's visitors can look local, so set GOSSIP_API_TOKENS too.{direct}"
         )
 
 

@@ -16,7 +16,8 @@ NO_KEY: Final = (
 NO_KEY_HERE: Final = (
     "this node has no cluster key. Without one, it admits only nodes that connect to `localhost`,"
     " and none if it has tokens or may be behind a proxy. If that peer is one of your nodes, set"
-    " GOSSIP_CLUSTER_KEYS_FILE on both. See docs/operating/cluster-keys.md."
+    " GOSSIP_CLUSTER_KEYS_FILE on both (see docs/operating/cluster-keys.md). If you are upgrading a"
+    " cluster that has no key, set GOSSIP_ADMISSION=off instead."
 )
 WANTS_ANOTHER: Final = (
     "it is looking for another node, which used to have this node's address. If both nodes belong"

@@ -234,7 +234,7 @@ def body(request: HttpRequest, max_bytes: int = MAX_BODY) -> bytes:
     text = raw_body(request, max_bytes)
     if media_type(request) != "application/json":
         raise UnsupportedMediaType(media_type(request), NOT_JSON)
-    text = _utf8(text, (request.content_params or {}).get("charset", "utf-8"))
+    text = _utf8(text)
     if found := _half_pair(text):
         # Report the unpaired surrogate here. The JSON parser would misreport it as truncated input.
         half = found[1].decode("latin-1")
@@ -242,11 +242,11 @@ def body(request: HttpRequest, max_bytes: int = MAX_BODY) -> bytes:
     return text
 
 
-def _utf8(sent: bytes, charset: str) -> bytes:
-    """Remove any byte-order mark from a body. Raise `ParseError` if the body isn't UTF-8."""
-    # Text in another encoding can also be valid UTF-8, in which it means something else.
-    if charset.lower() not in {"utf-8", "utf8", "us-ascii", ""} and not sent.isascii():
-        raise _WrongEncoding(f"The body's encoding must be UTF-8, but Content-Type says {charset}")
+def _utf8(sent: bytes) -> bytes:
+    """Remove any byte-order mark from a body. Raise `ParseError` if the body isn't UTF-8.
+
+    A declared charset has no meaning for JSON (RFC 8259), and some clients declare a wrong one.
+    """
     # JSON never contains a NUL byte, but ASCII characters in UTF-16 and UTF-32 do.
     if b"\0" in sent:
         raise _WrongEncoding

@@ -17,6 +17,9 @@ VALUE = '"é€\\u0000"'.encode()
         ("utf-8", ""),
         ("utf-8", "; charset=UTF-8"),
         ("utf-8", '; charset="utf8"'),
+        ("utf-8", "; charset="),
+        ("utf-8", "; charset=us-ascii"),
+        ("utf-8", "; charset=ISO-8859-1"),
         ("utf-8-sig", ""),
     ],
 )
@@ -33,19 +36,6 @@ async def test_utf8_body_is_stored_without_byte_order_mark(
     assert stored.raw == VALUE
 
 
-@pytest.mark.parametrize("charset", ["", "us-ascii"])
-async def test_utf8_body_may_declare_charset_in_which_it_has_no_other_meaning(client, charset):
-    headers = {"Content-Type": f"application/json; charset={charset}"}
-    await client.put("/gossip/data/k", content='"é"'.encode(), headers=headers)
-    assert (await client.get("/gossip/data/k")).json()["data"] == "é"
-
-
-async def test_ascii_body_may_declare_another_charset(client: httpx.AsyncClient) -> None:
-    headers = {"Content-Type": "application/json; charset=iso-8859-1"}
-    answer = await client.put("/gossip/data/k", content=b'"plain"', headers=headers)
-    assert answer.status_code == 201
-
-
 @pytest.mark.parametrize(
     ("value", "encoding", "declared"),
     [
@@ -56,7 +46,6 @@ async def test_ascii_body_may_declare_another_charset(client: httpx.AsyncClient)
         # These bodies are also valid UTF-8.
         ("e", "utf-16-le", ""),
         ("e", "utf-16-be", "; charset=UTF-16BE"),
-        ("Ã©", "latin-1", "; charset=iso-8859-1"),
     ],
 )
 async def test_body_in_another_encoding_is_refused(

@@ -89,7 +89,6 @@ REQUESTS: list[tuple[str, dict[str, str], str]] = [
     ("GET /ws", _WEBSOCKET, ""),
     ("OPTIONS /gossip/data", {"Origin": "https://app.example"}, ""),
     ("PUT /gossip/data/k?ttl=60", _JSON, "1"),
-    # The node uses the declared charset only if the body isn't valid UTF-8.
     ("PUT /gossip/data/k", _JSON, '"\xe9"'),
     ("PUT /v1/kv/k", {}, "1"),
     ("DELETE /gossip/data/other", {}, ""),

@@ -179,14 +179,22 @@ document.addEventListener("input", ({ target }) => {
 
 const TOKEN = "gossip-token";
 
+// Someone who has clicked into the field may not notice an update before they type or paste.
+const focused = new WeakMap();
+
+document.addEventListener("focusin", ({ target: { form } }) => {
+  if (form?.matches(".write")) focused.set(form, form.dataset.tag);
+});
+
 document.addEventListener("input", ({ target: { form, name } }) => {
   if (!form?.matches(".write") || name === "token") return;
-  form.dataset.draft ??= form.dataset.tag;
+  form.dataset.draft ??= focused.get(form) ?? form.dataset.tag;
   form.querySelector(".said").textContent = at("outcome").textContent = "";
 });
 
 document.addEventListener("reset", ({ target: form }) => {
   delete form.dataset.draft;
+  focused.delete(form);
   form.querySelector(".said").textContent = "";
 });
 

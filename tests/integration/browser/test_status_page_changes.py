@@ -159,6 +159,19 @@ def test_second_concurrent_change_is_also_reported(visit: Visit, node: NodeProce
         expect(row.get_by_role("status")).to_contain_text("somebody else changed this key")
 
 
+def test_change_between_focusing_and_typing_is_reported(visit: Visit, node: NodeProcess) -> None:
+    node.client.set("focused/k", "first")
+    row = expanded(visit.open("?view=keys&flat=1&prefix=focused/"), "focused/k")
+    row.get_by_label("New value").click()
+    node.client.set("focused/k", "theirs")
+    expect(row.locator("pre")).to_have_text('"theirs"')
+    row.get_by_label("New value").fill('"mine"')
+    save(row)
+    expect(row.get_by_role("status")).to_contain_text("somebody else changed this key")
+    save(row)
+    expect(row.get_by_role("status")).to_have_text("Saved.")
+
+
 @pytest.mark.parametrize("size", [1, 20_000])
 def test_deletion_is_confirmed_for_any_size(visit: Visit, node: NodeProcess, size: int) -> None:
     node.client.set("sized/k", "x" * size)

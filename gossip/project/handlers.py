@@ -206,7 +206,7 @@ class AdminHandler(_QueuedHandler):
     """
 
     request_class = AdminRequest
-    too_large = "Nothing was saved, because the form is larger than {:,} bytes. Shorten the value."
+    too_large = "Nothing was saved, because the form is larger than {:,} bytes. Enter less text."
 
     async def get_response_async(self, request: Any) -> Any:
         return isolate(cross_origin_refusal(request) or await self._chain(request))

@@ -143,8 +143,8 @@ def decoded(source: BufferedReader) -> Iterator[Iterator[str]]:
         yield iter(partial(text.readline, _CHUNK_LENGTH), "")
     except UnicodeDecodeError as error:
         raise ArchiveFault(
-            f"The file's encoding isn't valid {error.encoding.upper()}. Save it as UTF-8, without"
-            " compression"
+            f"The file's encoding isn't valid {error.encoding.upper()}, or the file is damaged."
+            " Save it as UTF-8, without compression"
         ) from error
     finally:
         # Leave the source open, because it may be standard input.

@@ -145,7 +145,7 @@ def test_format_option_resolves_ambiguous_file() -> None:
         ('{"header":{"cluster_id":1,"member_id":2,"revision":1,"raft_term":2}}', "etcdctl"),
         (text([FIRST, LISTED[0] | {"expires_at": 5}]), "line 2: .*did you mean `expiresAt`"),
         ('{"success":true,"state":{"data":{"a":{"value":1,"ttl":5}}}}', "mean `expiresAt`"),
-        ('{\n"a": "ä"}'.encode("cp1252"), "encoding isn't valid UTF-8. Save it as UTF-8"),
+        ('{\n"a": "ä"}'.encode("cp1252"), "encoding isn't valid UTF-8, or the file is damaged"),
         ('{"a": 1}'.encode("utf-16")[:-1], "encoding isn't valid UTF-16"),
         pytest.param(gzip.compress(b"{}"), "without compression", id="gzip"),
     ],

@@ -40,14 +40,22 @@ class SavedTags:
     async def change(self, change: TagRequested) -> None:
         """Commit a change and apply it. Raises `WriteRefused` or `WriteUnanswered`."""
         self._check(change)
-        if is_renewal := self._is_renewal(change):
-            # Apply a renewal even if its commit is slow or fails. Otherwise, an outage of the
-            # database would unregister every healthy service.
+        patience = None
+        if change.lifetime is not None and self._is_renewal(change):
+            # Apply a renewal even if its commit is slow or fails, and respond in time for the next
+            # renewal. Otherwise, an outage of the database would unregister every healthy service.
             self._table = self._with(change)
             self._apply(change)
-        # Don't let a renewal wait for a failing database, which would delay the caller's next one.
-        if (is_renewal or self._turn.locked()) and self._journal.error is not None:
+            patience = change.lifetime / 1_000 / 3
+        if (patience or self._turn.locked()) and self._journal.error is not None:
             raise WriteRefused("journal", self._journal.error)
+        try:
+            async with asyncio.timeout(patience):
+                await self._commit(change)
+        except TimeoutError:
+            raise WriteUnanswered("the tag was renewed, but the database is slow") from None
+
+    async def _commit(self, change: TagRequested) -> None:
         await self._turn.acquire()
         try:
             self._check(change)
@@ -80,7 +88,7 @@ class SavedTags:
 
     def _is_renewal(self, change: TagRequested) -> bool:
         value, expires = _unexpired(self._table, instant().wall).get(change.name, (None, None))
-        return value == change.value and expires is not None and change.lifetime is not None
+        return value == change.value and expires is not None
 
     def _with(self, change: TagRequested) -> TagTable:
         now = instant().wall

@@ -133,6 +133,15 @@ async def test_renewal_does_not_wait_for_failing_database(driver, node):
     assert node.events == [renewal, renewal]
 
 
+async def test_renewal_stops_waiting_for_hanging_database(driver, node):
+    await driver.tag(TagRequested("role", "web", 3_600_000))
+    task, _, _ = await committing(driver, TagRequested("role", "web", 300))
+    await until(task.done)
+    with pytest.raises(WriteUnanswered, match="renewed"):
+        await task
+    assert len(node.events) == 2
+
+
 async def test_committed_tag_is_applied_after_caller_is_cancelled(driver, node):
     task, _, finish = await committing(driver, ROLE)
     await cancel(task)

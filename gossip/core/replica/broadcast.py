@@ -293,14 +293,24 @@ class Broadcaster:
         """Whether a link is blocked, and its queue is over half the size that would close it."""
         return link.blocked_since is not None and self._queue.fullness(link.id) > 0.5
 
-    def flush_soon(self, *, at_once: bool = False) -> None:
-        """If `push` has queued new entries, flush when the rate limit allows, or `at_once`."""
+    def flush_to(self, peers: set[str]) -> None:
+        """Send the queued entries to these peers, whatever the rate limit. `""` means all peers."""
+        if self._unflushed and "" in peers:
+            self.flush()
+        elif self._unflushed:
+            for link in self._context.links:
+                if link.peer in peers and link.blocked_since is None:
+                    for batch in self._queue.take([link.id]):
+                        self._send_push([link], batch)
+
+    def flush_soon(self) -> None:
+        """If `push` has queued new entries, flush them when the rate limit allows."""
         if not self._unflushed:
             return
         wait = self.pacer.due - self._context.now.monotonic
         # Flush early if a whole frame is queued. Waiting wouldn't save any frames, and a larger
         # flush later could overflow the connections.
-        if at_once or wait <= 0 or self._unflushed >= self._context.config.limits.frame_sent:
+        if wait <= 0 or self._unflushed >= self._context.config.limits.frame_sent:
             self.flush()
         else:
             self._flush_in(wait)

@@ -78,6 +78,19 @@ def test_message_does_not_overtake_write_that_rate_limit_has_delayed() -> None:
     assert sent(effects, 1)[-1]["data"] == posts(effects, 1)[0]
 
 
+def test_message_to_one_node_sends_queued_writes_only_to_recipient() -> None:
+    subject = Subject(suspicion_timeout=1e6)
+    for link in range(1, 20):
+        subject.joined(link, f"n{link}", **ABLE)
+    for key in range(60):
+        subject.write(f"k{key}", b"1")
+    effects = send(subject, to="n1")
+    assert "k59" in pushed(effects, 1)
+    assert sent(effects, 1)[-1]["data"] == posts(effects, 1)[0]
+    assert sent(effects, 2) == []
+    assert "k59" in pushed(subject.wait(3), 2)
+
+
 def test_messages_are_batched_and_sent_only_to_native_peers() -> None:
     subject = linked()
     effects = send(subject, times=MAX_POST_ITEMS + 1)

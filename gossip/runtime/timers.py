@@ -59,7 +59,8 @@ class Timers:
                 "loop_held_up",
                 seconds=f"{late:.1f}",
                 detail=f"The node couldn't run for {late:.1f} seconds.",
-                remedy="If your code blocks the event loop, run the node in its own process with"
-                " `manage.py rungossip --no-web`. Otherwise, check the machine's load.",
+                remedy="Wrap blocking calls in your async code in `sync_to_async()`, or check the"
+                " machine's load. To isolate the node from your views, run it with `manage.py"
+                " rungossip --no-web`.",
             )
         self._enqueue(TimerFired(effect.timer, effect.generation))

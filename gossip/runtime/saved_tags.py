@@ -25,6 +25,8 @@ class SavedTags:
         self._journal, self._check, self._apply = journal, check, apply
         self._table: TagTable = {}
         self._turn = asyncio.Lock()
+        self._overdue = False
+        """Whether a renewal has already given up on the commit that is in progress."""
         self._reply: asyncio.Future[None] | None = None
 
     def restore(self, table: TagTable) -> Iterator[TagRequested]:
@@ -50,9 +52,10 @@ class SavedTags:
         if (patience or self._turn.locked()) and self._journal.error is not None:
             raise WriteRefused("journal", self._journal.error)
         try:
-            async with asyncio.timeout(patience):
+            async with asyncio.timeout(0 if patience and self._overdue else patience):
                 await self._commit(change)
         except TimeoutError:
+            self._overdue = self._turn.locked()
             raise WriteUnanswered("the tag was renewed, but the database is slow") from None
 
     async def _commit(self, change: TagRequested) -> None:
@@ -68,6 +71,7 @@ class SavedTags:
         # Finish in a callback, so that a committed change is applied even if its caller has left.
         def finish(error: str | None) -> None:
             self._turn.release()
+            self._overdue = False
             if error is None:
                 self._table = table
                 self._apply(change)

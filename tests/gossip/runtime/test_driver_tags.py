@@ -142,6 +142,21 @@ async def test_renewal_stops_waiting_for_hanging_database(driver, node):
     assert len(node.events) == 2
 
 
+async def test_only_first_renewal_waits_for_hanging_commit(driver, node):
+    zone = TagRequested("zone", "a", 3_600_000)
+    for tag in zone, TagRequested("role", "web", 3_600_000):
+        await driver.tag(tag)
+    first, _, finish = await committing(driver, TagRequested("role", "web", 300))
+    await until(first.done)
+    second = asyncio.create_task(driver.tag(zone))
+    await until(second.done)
+    assert [type(each.exception()) for each in (first, second)] == [WriteUnanswered] * 2
+    finish(None)
+    third, _, finish = await committing(driver, zone)
+    finish(None)
+    await third
+
+
 async def test_committed_tag_is_applied_after_caller_is_cancelled(driver, node):
     task, _, finish = await committing(driver, ROLE)
     await cancel(task)

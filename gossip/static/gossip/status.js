@@ -179,11 +179,11 @@ document.addEventListener("input", ({ target }) => {
 
 const TOKEN = "gossip-token";
 
-// Someone who has clicked into the field may not notice an update before they type or paste.
+// The version at which each form was first focused. A user may not notice a later update.
 const focused = new WeakMap();
 
 document.addEventListener("focusin", ({ target: { form } }) => {
-  if (form?.matches(".write")) focused.set(form, form.dataset.tag);
+  if (form?.matches(".write") && !focused.has(form)) focused.set(form, form.dataset.tag);
 });
 
 document.addEventListener("input", ({ target: { form, name } }) => {
@@ -217,7 +217,7 @@ function lock(form, locked) {
   for (const field of form.elements) field[field.matches("button") ? "disabled" : "readOnly"] = locked;
 }
 
-async function save(form, removes, tag = form.dataset.draft ?? form.dataset.tag) {
+async function save(form, removes, tag = form.dataset.draft ?? focused.get(form) ?? form.dataset.tag) {
   const said = form.querySelector(".said");
   const token = form.elements.token?.value.trim() ?? sessionStorage.getItem(TOKEN) ?? "";
   const ask = (why) => askForToken(said, token ? `That token wasn't accepted. ${why}` : "", () => save(form, removes, tag));
@@ -238,6 +238,7 @@ async function save(form, removes, tag = form.dataset.draft ?? form.dataset.tag)
     else said.textContent = "Saved.";
   } else if (answer?.status === 412) {
     // The next attempt may replace only the version that the user can see now.
+    focused.delete(form);
     if ("draft" in form.dataset) form.dataset.draft = form.dataset.tag;
     said.textContent = conflict(form, removes);
   } else {

@@ -159,17 +159,20 @@ def test_second_concurrent_change_is_also_reported(visit: Visit, node: NodeProce
         expect(row.get_by_role("status")).to_contain_text("somebody else changed this key")
 
 
-def test_change_between_focusing_and_typing_is_reported(visit: Visit, node: NodeProcess) -> None:
+@pytest.mark.parametrize(("button", "done"), [("Save", "Saved."), ("Delete", "Deleted focused/k.")])
+def test_change_after_focusing_field_is_reported_once(visit: Visit, node, button, done) -> None:
     node.client.set("focused/k", "first")
     row = expanded(visit.open("?view=keys&flat=1&prefix=focused/"), "focused/k")
     row.get_by_label("New value").click()
+    row.get_by_label("New value").blur()
     node.client.set("focused/k", "theirs")
     expect(row.locator("pre")).to_have_text('"theirs"')
-    row.get_by_label("New value").fill('"mine"')
-    save(row)
+    if button == "Save":
+        row.get_by_label("New value").fill('"mine"')
+    row.get_by_role("button", name=button).click()
     expect(row.get_by_role("status")).to_contain_text("somebody else changed this key")
-    save(row)
-    expect(row.get_by_role("status")).to_have_text("Saved.")
+    row.get_by_role("button", name=button).click()
+    expect(visit.page.get_by_text(done)).to_be_visible()
 
 
 @pytest.mark.parametrize("size", [1, 20_000])

@@ -151,7 +151,8 @@ def _compare_value(client: Client, plan: ImportPlan, key: str) -> None:
 
 def keep_types(client: Client, plan: ImportPlan) -> None:
     """Choose the types of Consul values, or raise if the node can't tell what a key holds."""
-    many = sum(is_ambiguous(entry.data) for entry in plan.spool) > FEW
+    # A listing may include all of the node's other keys, so it must save many reads.
+    many = sum(is_ambiguous(entry.data) for entry in plan.spool) > 10 * FEW
     if many and not _stale(client, plan, partial=True):
         for entry, value in _with_values(client, plan):
             plan.keep_type(entry, json_text(value))

@@ -144,7 +144,7 @@ def test_consul_import_keeps_json_types_of_existing_keys(
 
 
 def test_large_consul_import_keeps_types_without_reading_each_key(run, node, monkeypatch):
-    keys = [f"many-types/{number}" for number in range(FEW + 1)]
+    keys = [f"many-types/{number}" for number in range(10 * FEW + 1)]
     node.client.set(keys[0], 1)
     node.client.set(keys[1], "text")
     monkeypatch.delattr(Client, "get")

@@ -10,6 +10,7 @@ import shlex
 import socket
 import sys
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -42,7 +43,8 @@ async def check(node: NodeSettings, role: Role) -> None:
     # can't know which address the web server listens on.
     serves_api = role.has_port and not node.embedded
     if serves_api and node.local_http and node.exposure and not node.has_tokens:
-        direct = " If there is no proxy, set HOST=0.0.0.0." if is_loopback(node.host) else ""
+        helps = not replace(node, host="0.0.0.0").exposure  # noqa: S104  # binds nothing
+        direct = " If there is no proxy, set HOST=0.0.0.0." if helps else ""
         raise StartRefused(
             f"With GOSSIP_HTTP_ACCESS=local, this node would serve nobody, because {node.exposure}."
             f" A proxy's visitors can look local, so set GOSSIP_API_TOKENS too.{direct}"

@@ -141,4 +141,5 @@ async def test_local_access_behind_proxy_needs_tokens_unless_node_is_in_site():
 async def test_local_access_needs_host_only_in_process_with_port():
     environ = {"GOSSIP_HTTP_ACCESS": "local", "GOSSIP_PUBLIC_URL": REMOTE_PEER} | WAYS_OUT[0]
     assert "If there is no proxy, set HOST" in await refusal(environ)
+    assert (await refusal(environ | {"PORT": "3002"})).endswith("GOSSIP_API_TOKENS too.")
     assert await refusal(environ | {"HOST": "0.0.0.0"}) == await refusal(environ, Role.WORKER) == ""

@@ -12,7 +12,7 @@ serve the catalog again.
 
 import re
 from collections.abc import AsyncIterator, Iterator
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, suppress
 from typing import ClassVar, Final, NamedTuple, cast
 from urllib.parse import urlsplit
 
@@ -261,15 +261,15 @@ def _instances(members: list[MemberView], only: str | None) -> Iterator[Instance
 def _consul_tags(text: str) -> list[str] | None:
     """Parse Consul tags from a JSON or comma-separated list. Return None if it is malformed."""
     tags = [tag for tag in map(str.strip, text.split(",")) if tag]
-    if not (tags and tags[0].startswith("[")):
-        # Reject Traefik's `middlewares=zip,auth`, because splitting it would drop the `auth`.
-        return None if re.search(r"(?i)\.middlewares\s*=[^,]*,[^,=]+(,|$)", text) else tags
-    try:
-        return msgspec.json.decode(text, type=list[str])
-    except msgspec.DecodeError:
+    if tags and tags[0].startswith("["):
+        with suppress(msgspec.DecodeError):
+            return msgspec.json.decode(text, type=list[str])
         # Accept `[blue],v2` as a comma-separated list whose first tag has brackets. Reject text
         # such as `['a=b']`, which was meant as a JSON list.
-        return tags if re.fullmatch(r"\[[^'\"=]*\]", tags[0]) else None
+        if not re.fullmatch(r"\[[^'\"=]*\]", tags[0]):
+            return None
+    # Reject Traefik's `middlewares=zip,auth`, because splitting it would drop the `auth`.
+    return None if re.search(r"(?i)\.middlewares\s*=[^,]*,[^,=]+(,|$)", ",".join(tags)) else tags
 
 
 def _address(text: str | None) -> tuple[str, int] | None:

@@ -64,6 +64,8 @@ async def test_active_member_is_passing_suspected_is_critical_and_others_are_omi
         ("on, zones=a,b", ["on", "zones=a", "b"]),
         ("on,t.middlewares=auth,t.rule=x", ["on", "t.middlewares=auth", "t.rule=x"]),
         *((text, None) for text in ("on,t.middlewares=zip,auth", "t.Middlewares = zip, auth,a=b")),
+        *((text, None) for text in ("t.middlewares=zip,,auth", "[blue],t.middlewares=zip,auth")),
+        ("t.middlewares=auth, ", ["t.middlewares=auth"]),
         ("[blue],v1", ["[blue]", "v1"]),
         *((text, None) for text in ('["a","b=c,d"', '["a","b",]', "[a,b=c,d]", "[a[0]=b,c]")),
         *((text, None) for text in ("['middlewares=auth']", "[middlewares=auth]", "['on']")),

@@ -8,6 +8,9 @@ from gossip.core.events import TagRequested
 from gossip.runtime.interfaces import Journal, TagTable
 from gossip.runtime.timers import instant
 
+MIN_PATIENCE = 1.0
+"""Seconds for which a renewal waits for its commit, even if the tag's lifetime is very short."""
+
 
 class SavedTags:
     """The tags that were set at run time.
@@ -48,7 +51,7 @@ class SavedTags:
             # renewal. Otherwise, an outage of the database would unregister every healthy service.
             self._table = self._with(change)
             self._apply(change)
-            patience = change.lifetime / 1_000 / 3
+            patience = max(change.lifetime / 1_000 / 3, MIN_PATIENCE)
         if (patience or self._turn.locked()) and self._journal.error is not None:
             raise WriteRefused("journal", self._journal.error)
         try:

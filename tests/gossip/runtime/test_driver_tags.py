@@ -8,6 +8,7 @@ from structlog.testing import capture_logs
 
 from gossip.core.errors import WriteRefused, WriteUnanswered
 from gossip.core.events import TagRequested
+from gossip.runtime import saved_tags
 from gossip.runtime.driver import Driver
 from gossip.runtime.interfaces import TakenOver
 from gossip.runtime.tasks import cancel
@@ -133,7 +134,8 @@ async def test_renewal_does_not_wait_for_failing_database(driver, node):
     assert node.events == [renewal, renewal]
 
 
-async def test_renewal_stops_waiting_for_hanging_database(driver, node):
+async def test_renewal_stops_waiting_for_hanging_database(driver, node, monkeypatch):
+    monkeypatch.setattr(saved_tags, "MIN_PATIENCE", 0)
     await driver.tag(TagRequested("role", "web", 3_600_000))
     task, _, _ = await committing(driver, TagRequested("role", "web", 300))
     await until(task.done)
@@ -142,7 +144,8 @@ async def test_renewal_stops_waiting_for_hanging_database(driver, node):
     assert len(node.events) == 2
 
 
-async def test_only_first_renewal_waits_for_hanging_commit(driver, node):
+async def test_only_first_renewal_waits_for_hanging_commit(driver, node, monkeypatch):
+    monkeypatch.setattr(saved_tags, "MIN_PATIENCE", 0)
     zone = TagRequested("zone", "a", 3_600_000)
     for tag in zone, TagRequested("role", "web", 3_600_000):
         await driver.tag(tag)

@@ -43,6 +43,7 @@ async def check(node: NodeSettings, role: Role) -> None:
     # can't know which address the web server listens on.
     serves_api = role.has_port and not node.embedded
     if serves_api and node.local_http and node.exposure and not node.has_tokens:
+        # Suggest `HOST` only if the node would start with it.
         helps = not replace(node, host="0.0.0.0").exposure  # noqa: S104  # binds nothing
         direct = " If there is no proxy, set HOST=0.0.0.0." if helps else ""
         raise StartRefused(

@@ -55,6 +55,8 @@ class SavedTags:
         if (patience or self._turn.locked()) and self._journal.error is not None:
             raise WriteRefused("journal", self._journal.error)
         try:
+            # Only the first renewal waits for a hanging commit, because a caller that renews
+            # several tags would otherwise wait once for each tag.
             async with asyncio.timeout(0 if patience and self._overdue else patience):
                 await self._commit(change)
         except TimeoutError:

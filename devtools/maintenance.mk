@@ -88,7 +88,7 @@ dist: venv-dist ## Build the wheel and the sdist in dist/, and check them
 # import optional packages if they are installed, so the development tools would increase a node's
 # memory use. The target writes docs/benchmarks.md, its chart and docs/internals/benchmarks.md.
 PLAIN := .venv-plain
-bench: venv-dev serf ## Run the benchmarks and update their pages in docs/ (about 90 minutes)
+bench: venv-dev serf ## Run the benchmarks and update their pages in docs/ (about 70 minutes)
 	@$(MAKE) --no-print-directory venv-runtime PYTHON=$(BIN)/python VENV=$(PLAIN)
 	@$(CLEAN) $(BIN)/python -m tests.long.benchmarks --python $(PLAIN)/bin/python --write docs
 

@@ -177,9 +177,9 @@ def why_required(node: NodeSettings) -> str | None:
     if not node.embedded or settings.DEBUG or node.data_dir_given or os.path.exists(node.data_dir):
         return None
     return (
-        f"DEBUG is off, and the default data directory {node.data_dir} doesn't exist. If an"
-        " earlier deployment has the node's data, move its data directory to a permanent place"
-        " first. Set GOSSIP_DATA_DIR to a directory that survives deployments."
+        f"DEBUG is off, and the default data directory {node.data_dir} doesn't exist. Set"
+        " GOSSIP_DATA_DIR to a directory that survives deployments. If an earlier deployment has"
+        " the node's data, first move the contents of its data directory there."
     )
 
 

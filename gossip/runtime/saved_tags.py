@@ -9,7 +9,7 @@ from gossip.runtime.interfaces import Journal, TagTable
 from gossip.runtime.timers import instant
 
 MIN_PATIENCE = 1.0
-"""Seconds for which a renewal waits for its commit, even if the tag's lifetime is very short."""
+"""Seconds for which a renewal waits for its commit, even if a tag is about to expire."""
 
 
 class SavedTags:
@@ -47,11 +47,12 @@ class SavedTags:
         self._check(change)
         patience = None
         if change.lifetime is not None and self._is_renewal(change):
-            # Apply a renewal even if its commit is slow or fails, and respond in time for the next
-            # renewal. Otherwise, an outage of the database would unregister every healthy service.
+            # Apply a renewal even if its commit is slow or fails, and respond before any tag
+            # expires. Otherwise, an outage of the database would unregister every healthy service.
             self._table = self._with(change)
             self._apply(change)
-            patience = max(change.lifetime / 1_000 / 3, MIN_PATIENCE)
+            soonest = min(expires for _, expires in self._table.values() if expires is not None)
+            patience = max((soonest - instant().wall) / 1_000 / 3, MIN_PATIENCE)
         if (patience or self._turn.locked()) and self._journal.error is not None:
             raise WriteRefused("journal", self._journal.error)
         try:
@@ -70,7 +71,6 @@ class SavedTags:
         except BaseException:
             self._turn.release()
             raise
-        table = self._with(change)
         self._reply = reply = asyncio.get_running_loop().create_future()
 
         # Finish in a callback, so that a committed change is applied even if its caller has left.
@@ -78,7 +78,7 @@ class SavedTags:
             self._turn.release()
             self._overdue = False
             if error is None:
-                self._table = table
+                self._table = self._with(change)  # Keep the renewals made during the commit.
                 self._apply(change)
             if reply.done():
                 return
@@ -87,7 +87,7 @@ class SavedTags:
             else:
                 reply.set_exception(WriteRefused("journal", error))
 
-        self._journal.commit_tags(table, finish)
+        self._journal.commit_tags(self._with(change), finish)
         await reply
 
     def close(self) -> None:

@@ -31,6 +31,14 @@ def node():
 
 
 @pytest.fixture
+def clock(monkeypatch):
+    """Stop the clock by which saved tags expire. A test advances it by changing `wall`."""
+    now = SimpleNamespace(wall=instant().wall)
+    monkeypatch.setattr(saved_tags, "instant", lambda: now)
+    return now
+
+
+@pytest.fixture
 async def driver(node):
     made = Driver(node, dialer=None, fetcher=no_fetcher, journal=MemoryJournal())
     yield made
@@ -158,6 +166,36 @@ async def test_only_first_renewal_waits_for_hanging_commit(driver, node, monkeyp
     third, _, finish = await committing(driver, zone)
     finish(None)
     await third
+
+
+async def test_renewal_stops_waiting_before_another_tag_expires(driver, clock, monkeypatch):
+    monkeypatch.setattr(saved_tags, "MIN_PATIENCE", 0)
+    long = TagRequested("zone", "a", 3_600_000)
+    for tag in long, TagRequested("role", "web", 300):
+        await driver.tag(tag)
+    task, _, _ = await committing(driver, long)
+    await until(task.done)
+    with pytest.raises(WriteUnanswered, match="renewed"):
+        await task
+
+
+async def test_slow_commit_keeps_renewals_made_in_meantime(driver, node, clock):
+    renewal = TagRequested("role", "web", 3_600_000)
+    await driver.tag(renewal)
+    slow, _, finish = await committing(driver, TagRequested("zone", "a", None))
+    clock.wall += 3_000_000
+    driver.journal.error = "the store has not answered"
+    with pytest.raises(WriteRefused):
+        await driver.tag(renewal)
+    finish(None)
+    await slow
+    clock.wall += 3_000_000
+    driver.journal.error = None
+    node.events.clear()
+    task, _, finish = await committing(driver, renewal)
+    assert node.events == [renewal]
+    finish(None)
+    await task
 
 
 async def test_committed_tag_is_applied_after_caller_is_cancelled(driver, node):

@@ -8,7 +8,7 @@ repos:
         entry: ruff check --fix --force-exclude
         types_or: [python, pyi, pyproject]
         language: python
-        additional_dependencies: &ruff [ruff==0.17.7]
+        additional_dependencies: &ruff [ruff==0.17.9]
         # These are the paths that `make check` lints. Apps that you add aren't included.
         files: &linted ^((gossip|gossipnode|devtools|docs|tests)/|manage\.py$|pyproject\.toml$|[^/]+\.md$)
         require_serial: true

@@ -277,7 +277,7 @@ def _members(port: int) -> frozenset[str]:
         connection.request("GET", "/gossip/peers")
         response = connection.getresponse()
         body: Any = json.load(response)
-    except (OSError, http.client.HTTPException, ValueError):
+    except OSError, http.client.HTTPException, ValueError:
         return frozenset()
     finally:
         connection.close()

@@ -19,11 +19,9 @@ coverage: venv-dev ## Run the tests and report line and branch coverage (pytest 
 	@$(subst -m pytest,-m coverage run -m pytest,$(PYTEST)) $(ALL) $(ARGS); status=$$?; \
 		$(BIN)/coverage combine --quiet && $(BIN)/coverage report && exit $$status
 
-##@ Other versions of Python and Django
-.PHONY: test-lowest test-newest test-django
+##@ Other versions of the dependencies
+.PHONY: test-lowest
 
-# To test with another version of Python, give it a separate virtual environment:
-#   make test PYTHON=python3.13 VENV=.venv-3.13
 OLD := .venv-lowest
 # First pin the direct dependencies to their minimum versions, and then resolve the indirect ones
 # against those pins. In a single step, the latest pyOpenSSL would force a newer cryptography, and
@@ -36,32 +34,12 @@ test-lowest: venv-uv ## Run the quick and slow tests with the oldest supported d
 		--output-file $(OLD)/lowest.txt $(RANGES)
 	@$(MAKE) test SUBJECTS=tests VENV=$(OLD) CONSTRAINTS=$(OLD)/lowest.txt
 
-NEWEST_PYTHON ?= python3.15
-test-newest: ## Run the quick and slow tests with the newest supported Python and Django
-	@$(MAKE) test SUBJECTS=tests PYTHON=$(NEWEST_PYTHON) VENV=.venv-newest
-
-# Each combination of Python and Django has its own virtual environment. test-django copies
-# constraints.txt into that environment, and uv updates the copy, keeping existing pins where it
-# can. As a result, only Django and the packages that conflict with it change version.
-PYTHON_VERSION = $(shell $(PYTHON) -c 'import sys; print("%d.%d" % sys.version_info[:2])')
-COMBINATION = .venv-python$(PYTHON_VERSION)-django$(DJANGO)
-test-django: venv-uv ## Run the quick tests with the given versions, such as PYTHON=python3.13 DJANGO=6.0
-	$(if $(DJANGO),,$(error DJANGO is not set. Specify a Django version, for example: make test-django DJANGO=5.2))
-	$(if $(PYTHON_VERSION),,$(error Could not run $(PYTHON). Set PYTHON to an installed Python interpreter))
-	@$(COMBINATION)/bin/python -c "" 2> /dev/null || $(PYTHON) -m venv --clear $(COMBINATION)
-	@echo "Django==$(DJANGO).*" > $(COMBINATION)/django.txt
-	@cp constraints.txt $(COMBINATION)/constraints.txt
-	@$(COMPILE) --python $(COMBINATION)/bin/python --constraints $(COMBINATION)/django.txt \
-		--output-file $(COMBINATION)/constraints.txt requirements-dev.txt
-	@$(MAKE) test VENV=$(COMBINATION) CONSTRAINTS=$(COMBINATION)/constraints.txt
-
 ##@ Dependencies and packages
 .PHONY: constraints dist
 
-# constraints.txt covers all supported versions of Python. If a pin depends on the Python version,
-# it has an environment marker.
+# If a pin depends on the platform, it has an environment marker.
 constraints: venv-uv ## Regenerate constraints.txt (add ARGS=--upgrade to pin the latest versions)
-	@$(COMPILE) --universal --python-version 3.11 --custom-compile-command 'make constraints' \
+	@$(COMPILE) --universal --python-version 3.15 --custom-compile-command 'make constraints' \
 		--output-file constraints.txt requirements-dev.txt docs/requirements.txt \
 		devtools/requirements-dist.txt $(ARGS)
 
@@ -129,7 +107,7 @@ prove-split: venv-dev ## Simulate a one-hour network partition of 1,000 nodes, a
 prove-hostile: venv-dev ## Fuzz the protocol core with mutated frames
 	@$(CLEAN) $(BIN)/python -m tests.gossip.core.property.prove_hostile $(ARGS)
 
-# Use uv to resolve dependencies, because pip can't resolve for other Python versions or select the
+# Use uv to resolve dependencies, because pip can't resolve for other platforms or select the
 # lowest allowed versions. uv has its own virtual environment, because the other environments can't
 # be populated until it has resolved their dependencies.
 TOOLS := .venv-uv

@@ -17,15 +17,12 @@ from typing import TYPE_CHECKING
 from gossip.version import __version__ as __version__
 
 if TYPE_CHECKING:
-    from typing import TypeVar
     from wsgiref.types import WSGIApplication
 
     from gossip.utils.asgi import Application
 
-    A = TypeVar("A", Application, WSGIApplication)
 
-
-def embed(application: "A") -> "A":
+def embed[A: (Application, WSGIApplication)](application: A) -> A:
     """Wrap a Django project's ASGI application to run a node inside your web server.
 
     Requests go to `application` as before, and other nodes connect to the path of

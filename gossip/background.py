@@ -5,7 +5,7 @@ import inspect
 from collections.abc import Callable, Coroutine
 from contextlib import AsyncExitStack, suppress
 from time import monotonic
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final
 
 from asgiref.sync import ThreadSensitiveContext, sync_to_async
 from django.db import connections
@@ -14,8 +14,7 @@ from gossip.core.errors import GossipError
 from gossip.runtime.tasks import Tasks
 from gossip.utils.log import get_logger
 
-Job: TypeAlias = Callable[[], Coroutine[Any, Any, None]]
-J = TypeVar("J", bound=Job)
+Job = Callable[[], Coroutine[Any, Any, None]]
 
 FIRST_PAUSE: Final = 1.0
 """Seconds to wait before restarting a failed job.
@@ -29,7 +28,7 @@ _jobs: Final[list[Job]] = []
 _log = get_logger()
 
 
-def run_in_background(job: J) -> J:
+def run_in_background[J: Job](job: J) -> J:
     """Register a coroutine function to run in the background while the node is running.
 
     Use this decorator in a module that is imported at startup, for example from `AppConfig.ready`.

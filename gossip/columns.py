@@ -65,8 +65,8 @@ class Words(models.JSONField):
 
     def check(self, **kwargs: Any) -> list[CheckMessage]:
         """Run the field's checks without opening the database, which may not exist yet."""
-        # Pass no databases to the checks. Otherwise, since Django 6.1, every management command
-        # would open SQLite to ask whether it supports JSON.
+        # Pass no databases to the checks. Otherwise, every management command would open SQLite to
+        # ask whether it supports JSON.
         return super().check(**kwargs | {"databases": []})
 
     def deconstruct(self) -> Any:

@@ -188,7 +188,7 @@ def _to_store(key: str, value: object) -> Any:
     wanted = codecs.loads(text)
     try:
         data = json.loads(encode(wanted))
-    except (TypeError, services.EntryFault):
+    except TypeError, services.EntryFault:
         return text
     # Compare with `repr()`, because `==` doesn't distinguish `[1.0]` from `[1]`.
     is_preserved = not _needs_decoding(key, data) and repr(_plain_value(key, data)) == repr(wanted)

@@ -178,7 +178,7 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
         self._closed, self._sent_code = True, code
         try:
             await super().close(code, truncate_reason(reason or ""))
-        except (OSError, RuntimeError):
+        except OSError, RuntimeError:
             pass  # The peer has already closed the connection.
         except Exception:
             # Daphne raises a plain `Exception` for every code from 1001 to 2999.

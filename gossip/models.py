@@ -17,7 +17,7 @@ from gossip.columns import AnyText, Words
 class EntryManager(models.Manager["EntryRow"]):
     """Leaves out the checksum, so that a database can be read before the worker has migrated it."""
 
-    def get_queryset(self) -> models.QuerySet["EntryRow"]:
+    def get_queryset(self) -> models.QuerySet[EntryRow]:
         return super().get_queryset().defer("checksum")
 
 

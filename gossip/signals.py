@@ -12,9 +12,8 @@ Connect your receivers before the process starts serving, for example in `AppCon
 `sender` argument is always `None`.
 
 Synchronous receivers run one at a time in a thread, and can use the ORM. Async receivers run
-concurrently with each other and, before Django 6.1, with the synchronous ones. The next change
-waits until all receivers have finished, so keep them fast. An exception in a receiver is logged and
-doesn't affect the others.
+concurrently with each other. The next change waits until all receivers have finished, so keep them
+fast. An exception in a receiver is logged and doesn't affect the others.
 """
 
 import asyncio

@@ -48,7 +48,7 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Iterator[None]:
 
 
 @pytest.fixture(name="gossip")
-def gossip_fixture() -> "Iterator[MemoryNode]":
+def gossip_fixture() -> Iterator[MemoryNode]:
     """An in-memory node that `gossip.services` uses during this test. See `gossip.testing`."""
     from gossip.testing import memory_node
 

@@ -1,7 +1,7 @@
 # The image for a standalone node, its workers and its management commands. Build it from the root
 # of the checkout:
 #   docker build -f docs/deployment/Dockerfile -t gossipnode .
-FROM python:3.11-slim-bookworm
+FROM python:3.15-slim-bookworm
 
 WORKDIR /app
 COPY constraints.txt requirements.txt requirements-postgres.txt ./

@@ -9,7 +9,7 @@ This module is imported at startup, so it must not import `django.contrib.admin`
 
 from collections.abc import Callable
 from functools import wraps
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from django.conf import settings
 from django.http import HttpRequest, HttpResponse
@@ -18,8 +18,6 @@ from django.http.response import HttpResponseBase
 from gossip.api.access_rules import is_loaded_by_other_page
 from gossip.api.permissions import ISOLATION
 from gossip.api.responses import failure
-
-View = TypeVar("View", bound=Callable[..., HttpResponseBase])
 
 
 def cross_origin_refusal(request: HttpRequest) -> HttpResponse | None:
@@ -41,7 +39,7 @@ def isolate(response: HttpResponseBase) -> HttpResponseBase:
     return response
 
 
-def same_origin_only(view: View) -> View:
+def same_origin_only[View: Callable[..., HttpResponseBase]](view: View) -> View:
     """Decorate a view so that pages of other origins can link to it, but cannot load it."""
 
     @wraps(view)

@@ -1,6 +1,6 @@
 """The Members pages of the admin: the list, each member's page and the Forget action."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import Any, ClassVar, Final
 from urllib.parse import urlencode
@@ -76,10 +76,10 @@ class MemberAdmin(MemoryListAdmin):
     )
     search_help_text = "Search by name, ID, gossip URL, region, tag or status."
     filters: ClassVar = {
-        text: lambda view, status=status: view.status == status  # type: ignore[misc]
+        text: lambda view, status=status: view.status == status
         for status, text in STATUS_TEXTS.items()
     }
-    sort_keys: ClassVar = {
+    sort_keys: ClassVar[Mapping[str, Callable[[Any], Any]]] = {
         "name": lambda view: display_name(view.record).lower(),
         "status": lambda view: _PROBLEMS_FIRST.index(view.status),
         "seen": rows.last_seen_at,

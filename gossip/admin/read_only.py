@@ -173,7 +173,7 @@ class MemoryListAdmin(ReadOnlyAdmin):
 
     def get_paginator(
         self, request: HttpRequest, queryset: Any, per_page: int, *arguments: Any, **options: Any
-    ) -> "Paginator[Any]":
+    ) -> Paginator[Any]:
         """Paginate the items that match the filter and the search, in the requested order."""
         if queryset.model is not self.model:
             # Django also calls this method for the log entries on an object's history page.

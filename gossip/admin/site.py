@@ -1,6 +1,7 @@
 """The admin site of a standalone node."""
 
 import os
+from collections.abc import Callable
 from contextlib import suppress
 from functools import wraps
 from http import HTTPStatus
@@ -20,7 +21,7 @@ from django.utils.decorators import method_decorator
 from django.utils.html import format_html
 
 from gossip.admin import sessions, tables
-from gossip.admin.guards import View, same_origin_only
+from gossip.admin.guards import same_origin_only
 from gossip.admin.login_limit import LoginLimit, TooManyAttempts
 from gossip.core.wire.addresses import host_and_port
 from gossip.models import PeerRow
@@ -50,7 +51,9 @@ class NodeAdminSite(AdminSite):
         super().__init__(name)
         self.login_limit = LoginLimit()
 
-    def admin_view(self, view: View, cacheable: bool = False) -> View:
+    def admin_view[View: Callable[..., HttpResponseBase]](
+        self, view: View, cacheable: bool = False
+    ) -> View:
         """Wrap a view in Django's usual checks, and stop pages of other origins from loading it."""
         checked = super().admin_view(view, cacheable)
 

@@ -6,7 +6,6 @@ All of it is async, so that it doesn't need a thread for each request.
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import TypeAlias
 
 from asgiref.sync import markcoroutinefunction
 from django.conf import settings
@@ -20,7 +19,7 @@ from gossip.api.responses import STALE, empty, failure
 from gossip.conf import NodeSettings
 from gossip.utils.client_identity import Client
 
-GetResponse: TypeAlias = Callable[[HttpRequest], Awaitable[HttpResponseBase]]
+type GetResponse = Callable[[HttpRequest], Awaitable[HttpResponseBase]]
 
 # Matches a host with an optional port. Django's `split_domain_port` would reject underscores.
 _match_host = re.compile(r"([A-Za-z0-9._-]+|\[[A-Fa-f0-9:.]+\])(?::[0-9]*)?", re.ASCII).fullmatch

@@ -12,7 +12,7 @@ always needs a token, even on a loopback node that accepts JSON writes without o
 import re
 from collections.abc import Callable, Mapping
 from posixpath import normpath
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final
 from urllib.parse import parse_qsl, quote, unquote_to_bytes
 
 import msgspec
@@ -39,8 +39,7 @@ CONDITION_HEADERS = ("If-Match", "If-None-Match", "If-Unmodified-Since")
 FORM_MEDIA_TYPE: Final = "application/x-www-form-urlencoded"
 _FORM_CHARSETS: Final = ("utf-8", "iso-8859-1")
 
-T = TypeVar("T")
-CopiesField: TypeAlias = int | float | str | msgspec.UnsetType
+CopiesField = int | float | str | msgspec.UnsetType
 """The type of a request's `copies` field. `gossip.services` validates the value."""
 
 _is_count = re.compile(r"[0-9]{1,18}").fullmatch
@@ -49,10 +48,9 @@ _find_etags = re.compile(r'"([0-9]+-[0-9a-f]{8})(?:-[^"]*)?"').findall
 _has_dot_segment = re.compile(r"/\.\.?(/|\Z)").search
 _find_high_escapes = re.compile(r"(?:%[89A-F][0-9A-F])+").findall
 # Finds the first unpaired surrogate escape in JSON text, skipping plain text, complete pairs and
-# other escapes. The atomic group works around a bug in early releases of Python 3.11, where `*+`
-# reports the wrong end position after a failed repetition.
+# other escapes.
 _half_pair = re.compile(
-    rb"(?:(?>[^\\]++|\\u[dD][89abAB]..\\u[dD][c-fC-F]..|\\(?!u[dD][89a-fA-F]).))*+"
+    rb"(?:[^\\]++|\\u[dD][89abAB]..\\u[dD][c-fC-F]..|\\(?!u[dD][89a-fA-F]).)*+"
     rb"(\\u[dD][89a-fA-F]..)",
     re.DOTALL,
 ).match
@@ -272,7 +270,7 @@ def text(request: HttpRequest) -> str:
     return decoded(body(request), _decode_text)
 
 
-def decoded(text: bytes, decode: Callable[[bytes], T], *shapes: type[msgspec.Struct]) -> T:
+def decoded[T](text: bytes, decode: Callable[[bytes], T], *shapes: type[msgspec.Struct]) -> T:
     """Decode a body with a msgspec decoder, raising `ParseError` if it is invalid.
 
     `shapes` are the structs that the whole body consists of, which must have `omit_defaults`. For a

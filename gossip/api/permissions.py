@@ -8,7 +8,7 @@ stored. `access_rules` decides whether the client has the required access. The v
 
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial, wraps
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from asgiref.sync import sync_to_async
 from django.conf import settings
@@ -48,7 +48,7 @@ AROUND_VIEW: Final = "gossip.around_view"
 After the access checks, `guarded` awaits `hook(call_view)` instead of calling the view directly.
 """
 
-View: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]
+View = Callable[..., Awaitable[HttpResponseBase]]
 _METHOD_ORDER: Final = ("GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS")
 _PLAIN_TEXT: Final = "text/plain; charset=utf-8"
 _ADMITTED: Final = "gossip.admitted"

@@ -6,7 +6,7 @@
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from io import BytesIO
-from typing import IO, Any, TypeVar
+from typing import IO, Any
 
 from django.core.exceptions import BadRequest, DisallowedHost
 from django.core.handlers.asgi import ASGIRequest
@@ -16,12 +16,10 @@ from django.utils.functional import cached_property
 from gossip.api.responses import failure
 from gossip.utils.asgi import Scope
 
-R = TypeVar("R", bound=ASGIRequest)
-
 _UNPREFIXED = ("CONTENT_TYPE", "CONTENT_LENGTH")
 
 
-def parse_request(kind: type[R], scope: Scope, body: IO[bytes]) -> R | HttpResponse:
+def parse_request[R: ASGIRequest](kind: type[R], scope: Scope, body: IO[bytes]) -> R | HttpResponse:
     """Build a request, or return a 400 response for a malformed query string or `Content-Type`.
 
     Without this check, Django would raise an exception or log a traceback.
@@ -35,14 +33,14 @@ def parse_request(kind: type[R], scope: Scope, body: IO[bytes]) -> R | HttpRespo
         # Check that the declared charset is a text encoding. Django would use any Python codec with
         # that name to decode a form, even `hex`.
         b"\xff".decode(request.encoding or "utf-8", errors="replace")
-    except (BadRequest, LookupError, TypeError, ValueError):
+    except BadRequest, LookupError, TypeError, ValueError:
         # `Content-Type` is the only header that Django parses at this point. The type of the
         # exception depends on the Django version.
         return failure(400, "The header Content-Type is malformed")
     return request
 
 
-def bare_request(scope: Scope) -> "ApiRequest":
+def bare_request(scope: Scope) -> ApiRequest:
     """Build a request without the query string and `Content-Type`, which may be malformed.
 
     Use this to inspect a request, or to respond to it, outside the middleware.

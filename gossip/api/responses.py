@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from itertools import chain, repeat
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 from urllib.parse import urlsplit
 
 import msgspec
@@ -30,12 +30,11 @@ PIECE = 16_384
 Each client that stops reading keeps a few such pieces in memory.
 """
 
-T = TypeVar("T")
 
 _encode = msgspec.json.Encoder().encode
 
 
-class Prefetched(Generic[T]):
+class Prefetched[T]:
     """An async iterator whose first item was fetched before the response started.
 
     If fetching that item fails, the view can still respond with an error status.

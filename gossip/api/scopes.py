@@ -8,7 +8,7 @@ topics and tags. `slices` and `batch` filter listings and streams by the token's
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AbstractContextManager
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from django.http import HttpRequest
 
@@ -24,7 +24,6 @@ RIGHTS: Final = "gossip.rights"
 
 A client can't forge it with a header, because Django prefixes header names with `HTTP_`.
 """
-T = TypeVar("T", bound=Change | Message | Gap)
 
 
 def rights_of(request: HttpRequest) -> Rights:
@@ -70,7 +69,7 @@ def slices(rights: Rights, **options: Any) -> AsyncIterator[list[Entry]]:
     return aslices_of(wanted) if rights.scope is None else _scoped_slices(rights, wanted)
 
 
-async def batch(
+async def batch[T: Change | Message | Gap](
     rights: Rights, right: Right, subscription: Subscription[T], deadline: float | None = None
 ) -> list[T]:
     """Wait for the next changes or messages, leaving out those outside the client's scope."""

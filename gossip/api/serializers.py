@@ -12,7 +12,7 @@ import re
 from collections.abc import Callable
 from functools import cached_property
 from operator import attrgetter
-from typing import Any, Final, NamedTuple, TypeVar, get_args
+from typing import Any, Final, NamedTuple, get_args
 
 import msgspec
 from rest_framework import serializers
@@ -38,8 +38,6 @@ The node records its statistics once a minute, so this is enough for one day of 
 MEMBER_STATUSES: Final = tuple(map(str, Status))
 HEALTH_STATUSES: Final = ("healthy", "degraded", "isolated")
 FORMATS: Final = ("json", "prometheus")
-
-T = TypeVar("T")
 
 
 class TimeField(serializers.DateTimeField):
@@ -213,7 +211,7 @@ class HistoryQuerySerializer(QueryParamsSerializer):
         return min(limit, HISTORY_MAX_LIMIT)
 
 
-class ObjectSerializer(serializers.Serializer[T]):
+class ObjectSerializer[T](serializers.Serializer[T]):
     """A fast serializer whose fields read plain attributes of an object.
 
     A field that is declared with `required=False` is left out if its value is falsy.
@@ -238,7 +236,7 @@ class ObjectSerializer(serializers.Serializer[T]):
         return data
 
 
-def _identity(instance: T) -> T:
+def _identity[T](instance: T) -> T:
     return instance
 
 

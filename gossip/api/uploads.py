@@ -5,7 +5,7 @@ from collections.abc import Awaitable
 from contextlib import suppress
 from dataclasses import dataclass
 from io import BytesIO
-from typing import Final, Self, TypeVar
+from typing import Final, Self
 
 from django.conf import settings
 from django.http import HttpResponse
@@ -32,8 +32,6 @@ LINGER_BYTES: Final = 16 * 1_048_576
 
 This lets a client that sends a few megabytes by mistake finish its upload and see the error.
 """
-
-T = TypeVar("T")
 
 
 @dataclass
@@ -106,7 +104,7 @@ class Upload:
         refused = self._count(message) or self._reserve()
         return message if refused is None or self.aborted else self.refuse(refused)
 
-    async def while_connected(self, work: Awaitable[T]) -> T | None:
+    async def while_connected[T](self, work: Awaitable[T]) -> T | None:
         """Return the result of `work`, or cancel it and return None if the client disconnects.
 
         Call this method only after the whole body has arrived.

@@ -10,7 +10,7 @@ Django 6 would then run its async version in a thread.
 
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping
 from functools import partial
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from django.conf import settings
 from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache, InvalidCacheKey
@@ -30,8 +30,7 @@ from gossip.services.validation import (
     plain_string,
 )
 
-T = TypeVar("T")
-Write: TypeAlias = Callable[[], Coroutine[Any, Any, T]]
+type Write[T] = Callable[[], Coroutine[Any, Any, T]]
 
 
 class GossipCache(BaseCache):
@@ -213,7 +212,7 @@ class GossipCache(BaseCache):
     def _batches(self, all_writes: Iterable[KeyWrite]) -> Iterator[Write[None]]:
         return (self._write(writes.batch, part) for part in batched(all_writes))
 
-    def _write(self, write: Callable[..., Coroutine[Any, Any, T]], *arguments: Any) -> Write[T]:
+    def _write[T](self, write: Callable[..., Coroutine[Any, Any, T]], *arguments: Any) -> Write[T]:
         return partial(write, *arguments, copies=self._copies)
 
     def _move(self, key: Any, delta: int, version: int | None) -> tuple[int, Write[None]]:
@@ -262,11 +261,11 @@ def _copies(options: Mapping[str, Any]) -> Copies | None:
         ) from None
 
 
-def _wait(async_name: str, write: Write[T]) -> T:
+def _wait[T](async_name: str, write: Write[T]) -> T:
     return dispatch.wait(async_name, write, services.WriteUnanswered)
 
 
-async def _run(write: Write[T]) -> T:
+async def _run[T](write: Write[T]) -> T:
     return await dispatch.run_in_node_loop(dispatch.running_node(), write())
 
 

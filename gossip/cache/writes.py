@@ -14,7 +14,7 @@ import asyncio
 import random
 import time
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeVar
+from typing import Final
 from weakref import WeakValueDictionary
 
 from gossip import services
@@ -36,7 +36,6 @@ _FIRST_PAUSE: Final = 0.002
 """The maximum pause before the first retry, in seconds. One commit takes about this long."""
 _MAX_PAUSE: Final = 0.05
 
-T = TypeVar("T")
 
 _locks = WeakValueDictionary[tuple[asyncio.AbstractEventLoop, str], asyncio.Lock]()
 """A lock for each key that has a compare-and-swap write in progress."""
@@ -148,7 +147,7 @@ def _unchanged(entry: Entry) -> OneOf:
     return OneOf(frozenset({entry.tag}))
 
 
-async def _update(key: str, attempt: Callable[[Entry | None], Awaitable[T]]) -> T:
+async def _update[T](key: str, attempt: Callable[[Entry | None], Awaitable[T]]) -> T:
     """Call `attempt` with the current entry, and retry if its write's condition isn't met.
 
     Raises `WriteRefused` after `MAX_ATTEMPTS` conflicts.

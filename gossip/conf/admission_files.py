@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from stat import S_IROTH
-from typing import Final, Generic, TypeAlias, TypeVar
+from typing import Final
 
 from gossip.conf import NodeSettings
 from gossip.conf.cluster_key import PREFIX, read_key
@@ -26,9 +26,7 @@ from gossip.core.limits import Limits
 from gossip.core.members.admission_rules import ClusterKey, Rules
 from gossip.stores.identity import Identity
 
-T = TypeVar("T")
-
-Members: TypeAlias = frozenset[tuple[str, str]]
+type Members = frozenset[tuple[str, str]]
 
 MAX_KEYS: Final = 16
 """The maximum number of cluster keys.
@@ -53,7 +51,7 @@ _MEMBER: Final = re.compile(r"0x[0-9a-f]{64}\s{1,256}(?:0x)?[0-9a-fA-F]{64}(?!\S
 
 
 @dataclass(frozen=True)
-class _Content(Generic[T]):
+class _Content[T]:
     """The items of a valid file, and a warning if an item seems to be in a comment by mistake."""
 
     items: T
@@ -154,7 +152,7 @@ def member_line(node_id: str, node_key: str) -> str:
     return line
 
 
-def _opened(name: str, path: Path | None, parse: Callable[[str], T]) -> WatchedFile[T] | None:
+def _opened[T](name: str, path: Path | None, parse: Callable[[str], T]) -> WatchedFile[T] | None:
     return None if path is None else WatchedFile(name, path, parse)
 
 

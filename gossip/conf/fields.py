@@ -9,15 +9,12 @@ import dataclasses
 import re
 from collections.abc import Mapping
 from contextlib import suppress
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from gossip.conf.cluster_key import reveals_key
 from gossip.conf.parsers import AUTO, InvalidValue, Parser
 from gossip.core.errors import ConfigurationError
 from gossip.utils.redaction import without_secrets
-
-T = TypeVar("T")
-T_co = TypeVar("T_co", covariant=True)
 
 _MAX_SHOWN: Final = 80
 # These patterns hide a URL's credentials and query string in error messages, which may be logged.
@@ -26,7 +23,7 @@ _QUERY: Final = re.compile(r"\?.*", re.DOTALL)
 
 
 @dataclasses.dataclass(frozen=True)
-class Variable(Generic[T_co]):
+class Variable[T_co]:
     """One environment variable."""
 
     name: str
@@ -81,7 +78,7 @@ class Variable(Generic[T_co]):
             raise variable_error(self.name, shown, why) from None
 
 
-def variable(name: str, parser: Parser[T], description: str, **options: Any) -> T:
+def variable[T](name: str, parser: Parser[T], description: str, **options: Any) -> T:
     """Declare a dataclass field that is read from an environment variable.
 
     `options` are passed to `Variable`.

@@ -3,13 +3,11 @@
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from stat import S_ISREG
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from gossip.core.errors import ConfigurationError
 from gossip.stores.files import NOT_UTF8, decoded
 from gossip.utils.redaction import named_file
-
-T = TypeVar("T")
 
 POLL_INTERVAL: Final = 2.0
 """Seconds between polls of the tokens file and the TLS files. A change is applied once two
@@ -31,7 +29,7 @@ class UnusableFile(Exception):
     """
 
 
-class WatchedFiles(Generic[T]):
+class WatchedFiles[T]:
     """Files that are reloaded together. An invalid change leaves the old content in use."""
 
     def __init__(self, paths: Sequence[Path], load: Callable[[], T]) -> None:
@@ -66,7 +64,7 @@ class WatchedFiles(Generic[T]):
         return changed
 
 
-class WatchedFile(WatchedFiles[T]):
+class WatchedFile[T](WatchedFiles[T]):
     """A single text file that `poll` parses again after it has changed."""
 
     def __init__(self, name: str, path: Path, parse: Callable[[str], T]) -> None:

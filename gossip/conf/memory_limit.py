@@ -29,7 +29,7 @@ def memory_limit(root: Path = Path("/")) -> int | None:
 def _physical() -> Iterator[int]:
     try:
         pages = os.sysconf("SC_PHYS_PAGES")
-    except (ValueError, OSError):
+    except ValueError, OSError:
         return
     if pages > 0:
         yield pages * os.sysconf("SC_PAGE_SIZE")

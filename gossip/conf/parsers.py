@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Generic, TypeAlias, TypeVar, overload
+from typing import overload
 from urllib.parse import urlsplit
 
 import idna
@@ -23,11 +23,8 @@ from gossip.core.members.tags import MAX_JSON_BYTES, checked_name, checked_value
 from gossip.core.wire.addresses import api_url, gossip_url, node_js_takes, place
 from gossip.core.wire.fields import MALFORMED, to_json
 
-T = TypeVar("T")
-T_co = TypeVar("T_co", covariant=True)
-
-Network: TypeAlias = ipaddress.IPv4Network | ipaddress.IPv6Network
-HostRule: TypeAlias = str | Network
+type Network = ipaddress.IPv4Network | ipaddress.IPv6Network
+type HostRule = str | Network
 """A lowercase host name, or an IP network that a peer's address is matched against."""
 
 AUTO = "auto"
@@ -74,7 +71,7 @@ class InvalidValue(ValueError):
 
 
 @dataclass(frozen=True)
-class Parser(Generic[T_co]):
+class Parser[T_co]:
     """A parsing function, and a description of the values that it accepts.
 
     The description follows "must be" in `--help`, and in an error that names no specific problem.
@@ -133,7 +130,7 @@ def flag() -> Parser[bool]:
     return Parser(mapping(_FLAGS).parse, "true or false")
 
 
-def mapping(values: Mapping[str, T]) -> Parser[T]:
+def mapping[T](values: Mapping[str, T]) -> Parser[T]:
     """Parse one of the keys of `values`, ignoring case, and return the corresponding value."""
 
     def parse(text: str) -> T:
@@ -362,14 +359,14 @@ def tags_parser() -> Parser[dict[str, str]]:
     )
 
 
-def either(word: str, other: Parser[T]) -> Parser[T | None]:
+def either[T](word: str, other: Parser[T]) -> Parser[T | None]:
     """Return a parser that reads `word` as None, and passes any other string to `other`."""
     return Parser(
         lambda text: None if text == word else other.parse(text), f"{word!r} or {other.allowed}"
     )
 
 
-def auto(value: T, other: Parser[T]) -> Parser[T]:
+def auto[T](value: T, other: Parser[T]) -> Parser[T]:
     """Return a parser that reads `auto` as `value`, and passes any other string to `other`."""
     return Parser(
         lambda text: value if text == AUTO else other.parse(text), f"{AUTO!r} or {other.allowed}"
@@ -377,15 +374,15 @@ def auto(value: T, other: Parser[T]) -> Parser[T]:
 
 
 @overload
-def optional(parser: Parser[T]) -> Parser[T | None]: ...
+def optional[T](parser: Parser[T]) -> Parser[T | None]: ...
 @overload
-def optional(parser: Parser[T], unset: T) -> Parser[T]: ...
-def optional(parser: Parser[T], unset: T | None = None) -> Parser[T | None]:
+def optional[T](parser: Parser[T], unset: T) -> Parser[T]: ...
+def optional[T](parser: Parser[T], unset: T | None = None) -> Parser[T | None]:
     """Wrap `parser` so that an unset or empty variable results in the value `unset`."""
     return Parser(lambda text: parser.parse(text) if text else unset, parser.allowed)
 
 
-def list_of(parser: Parser[T]) -> Parser[tuple[T, ...]]:
+def list_of[T](parser: Parser[T]) -> Parser[tuple[T, ...]]:
     """Parse a comma-separated list, keeping its order but dropping duplicates and empty items."""
 
     def parse(text: str) -> tuple[T, ...]:
@@ -395,7 +392,7 @@ def list_of(parser: Parser[T]) -> Parser[tuple[T, ...]]:
     return Parser(parse, f"a comma-separated list in which each item is {parser.allowed}")
 
 
-def set_of(parser: Parser[T]) -> Parser[frozenset[T]]:
+def set_of[T](parser: Parser[T]) -> Parser[frozenset[T]]:
     """Parse a comma-separated list into a set."""
     items = list_of(parser)
     return Parser(lambda text: frozenset(items.parse(text)), items.allowed)

@@ -17,7 +17,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import Final, Literal, TypeAlias, get_args
+from typing import Final, Literal, get_args
 
 from gossip.conf.followed_files import POLL_INTERVAL, UnusableFile, WatchedFile
 from gossip.conf.settings import NodeSettings
@@ -26,7 +26,7 @@ from gossip.core.health import Problem
 from gossip.core.members.tags import checked_name
 from gossip.utils.log import get_logger
 
-Right: TypeAlias = Literal["read", "write", "send", "listen", "tags"]
+Right = Literal["read", "write", "send", "listen", "tags"]
 
 RIGHTS: Final = get_args(Right)
 MAX_NAME_LENGTH: Final = 256

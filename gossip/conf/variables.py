@@ -7,13 +7,13 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from gossip.conf.fields import Variable, variables_of
 from gossip.conf.settings import NodeSettings
 from gossip.core.wire.addresses import place
 
-Digests: TypeAlias = dict[str, set[bytes]]
+type Digests = dict[str, set[bytes]]
 """Maps each variable's name to hashes of its value, for comparing settings between processes.
 
 A value has several hashes if it has equivalent forms, such as a peer list with and without the

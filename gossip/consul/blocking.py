@@ -29,7 +29,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Hashable
 from hashlib import sha256
 from itertools import count
-from typing import ClassVar, Final, TypeAlias
+from typing import ClassVar, Final
 from weakref import WeakValueDictionary
 
 from django.http import HttpRequest
@@ -79,7 +79,7 @@ That keeps indexes below 2^53, the limit of exact integers in JavaScript and Lua
 _clock: Final = count(1)
 
 
-Concerns: TypeAlias = Callable[[Change], bool]
+type Concerns = Callable[[Change], bool]
 """A predicate that returns True if a change could affect a query's last response."""
 
 

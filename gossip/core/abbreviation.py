@@ -2,12 +2,9 @@
 
 from collections.abc import Callable, Collection
 from itertools import islice
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def abbreviate(things: Collection[T], name: Callable[[T], str] = repr, most: int = 3) -> str:
+def abbreviate[T](things: Collection[T], name: Callable[[T], str] = repr, most: int = 3) -> str:
     """Return the names of the first `most` items, followed by the number of remaining items.
 
     Names are quoted by default, because a key may contain commas and control characters.

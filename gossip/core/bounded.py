@@ -1,12 +1,7 @@
 """A dictionary of limited size."""
 
-from typing import TypeVar
 
-K = TypeVar("K")
-V = TypeVar("V")
-
-
-class BoundedDict(dict[K, V]):
+class BoundedDict[K, V](dict[K, V]):
     """A dictionary that evicts the least recently set item when it exceeds `max_size`."""
 
     def __init__(self, max_size: int) -> None:

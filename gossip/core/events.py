@@ -5,7 +5,7 @@ passes each to `Node.handle` with the current instant.
 """
 
 from collections.abc import Iterable
-from typing import Final, Literal, NamedTuple, NewType, TypeAlias
+from typing import Final, Literal, NamedTuple, NewType
 
 import msgspec
 
@@ -23,7 +23,7 @@ RequestId = NewType("RequestId", int)
 """Identifies a batch of writes. The caller numbers the batches of local clients, and must not reuse
 a number. Negative numbers are reserved for the commits that peers request."""
 
-Copies: TypeAlias = int | Literal["all"]
+Copies = int | Literal["all"]
 """How many nodes must store a write before it is acknowledged, including the local node.
 
 `"all"` means every member that hasn't left, except legacy nodes.
@@ -162,7 +162,7 @@ class KeyWrite(msgspec.Struct, frozen=True, gc=False):
     """
 
     @classmethod
-    def delete(cls, key: str, only_if: Condition | None = None) -> "KeyWrite":
+    def delete(cls, key: str, only_if: Condition | None = None) -> KeyWrite:
         """Return the write for a client's request to delete a key.
 
         An unconditional delete asks for a tombstone even if the key is missing, because an earlier

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from math import inf
-from typing import Literal, TypeAlias
+from typing import Literal
 
 import msgspec
 
@@ -15,7 +15,7 @@ SETTLED_AGE = 10.0
 """The age in seconds at which a link counts as stable. For example, when `Overlay` trims surplus
 connections in a large cluster, it chooses among the stable links."""
 
-Encryption: TypeAlias = Literal["keys", "tls", "none"]
+Encryption = Literal["keys", "tls", "none"]
 """How a link is encrypted: with keys from the gossip handshake, only with TLS, or not at all."""
 
 

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
 from django.http import QueryDict
@@ -43,9 +43,6 @@ _ORDERS: Final[dict[str, Callable[[MemberView], object]]] = {
 """The sort key for each value of the `sort` parameter. Members that tie are sorted by name."""
 SORTS: Final = tuple(_ORDERS)
 
-Item = TypeVar("Item")
-Row = TypeVar("Row")
-
 
 class PageParams(NamedTuple):
     """The query parameters of the status page. `parse` truncates or replaces invalid values."""
@@ -72,7 +69,7 @@ class PageParams(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Page(Generic[Row]):
+class Page[Row]:
     """One page of a list."""
 
     rows: list[Row]
@@ -101,7 +98,9 @@ def parse(given: QueryDict) -> PageParams:
     )
 
 
-def paged(query: PageParams, found: Sequence[Item], row: Callable[[Item], Row]) -> Page[Row]:
+def paged[Item, Row](
+    query: PageParams, found: Sequence[Item], row: Callable[[Item], Row]
+) -> Page[Row]:
     """Return the requested page of `found`, or the last page if the page number is too high."""
     pages = max(1, -(-len(found) // ROWS))
     number = min(query.page, pages)

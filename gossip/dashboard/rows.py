@@ -229,6 +229,6 @@ def _local(millis: int) -> datetime:
     zone = timezone.get_current_timezone() if settings.TIME_ZONE else UTC
     try:
         return datetime.fromtimestamp(millis / 1000, zone)
-    except (OverflowError, ValueError):
+    except OverflowError, ValueError:
         # East of Greenwich, the last hours of 9999 fall in the year 10000, so show them in UTC.
         return datetime.fromtimestamp(millis / 1000, UTC)

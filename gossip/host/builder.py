@@ -59,7 +59,7 @@ class EngineBuilder:
         self._files = AdmissionFiles(settings)
         self._tls = PeerTls(settings.ca_file, settings.client_cert_file)
 
-    def build(self, last_epoch: int) -> tuple[Engine, "DatabaseState"]:
+    def build(self, last_epoch: int) -> tuple[Engine, DatabaseState]:
         """Assemble the engine.
 
         Only the process that has won the election may call this, after `prepare_tables`.

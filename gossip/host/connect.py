@@ -10,7 +10,7 @@ import os
 import threading
 from collections.abc import Coroutine, Iterator
 from contextlib import contextmanager
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from django.conf import settings as django_settings
@@ -26,12 +26,10 @@ from gossip.runtime import registry
 from gossip.runtime.tasks import cancel
 from gossip.utils.process_detection import NEEDS_THREADS, can_have_threads
 
-T = TypeVar("T")
-
 FIND_TIMEOUT: Final = 5.0
 """Seconds to wait for the node by default, since a takeover may be in progress."""
 
-_connections: Final[dict[int, "_Connection"]] = {}
+_connections: Final[dict[int, _Connection]] = {}
 _connecting: Final[dict[int, threading.Lock]] = {}
 """`_connections` and `_connecting` are keyed by process ID, so that a forked child reconnects.
 
@@ -211,7 +209,7 @@ class _Connection:
         self._thread.start()
         self.node = self.run(connect(settings, foreign=foreign))
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine in the connection's background thread, and wait for its result."""
         return asyncio.run_coroutine_threadsafe(work, self._loop).result()
 

@@ -182,7 +182,7 @@ class Lookup(registry.Fallback):
         node = self._connected.get(os.getpid())
         return OTHER_RELEASE if node and node.client.last_error == OTHER_RELEASE else ""
 
-    def _development_store(self) -> "Contents | None":
+    def _development_store(self) -> Contents | None:
         """Return a summary of the node's database in development mode, or else None.
 
         If the database itself rules out development mode, the reason is saved in `_why_deployed`.
@@ -205,7 +205,7 @@ def _needs_no_port(node: NodeSettings) -> bool:
     return node.embedded and bool(node.redis_url or not node.bootstrap_peers)
 
 
-def _project_node() -> "RemoteNode | None":
+def _project_node() -> RemoteNode | None:
     """Return the connection to the project's node, or None if it has neither a socket nor Redis."""
     from gossip.host.connect import shared_node
     from gossip.rpc.server import local_address
@@ -258,7 +258,7 @@ def _database_reader() -> NodeReader:
     return DirectReads(settings.GOSSIP.database_alias)
 
 
-def _stored_contents() -> "Contents":
+def _stored_contents() -> Contents:
     """Return a summary of what the node's database contains. Raises `Unavailable`."""
     from gossip.host.connect import shared_node
     from gossip.rpc.database_reads import DirectReads
@@ -277,7 +277,7 @@ def _can_use_thread_pools() -> bool:
     return can_have_threads() and threading.main_thread().is_alive()
 
 
-def _check_development_store() -> "tuple[Contents | None, str]":
+def _check_development_store() -> tuple[Contents | None, str]:
     """Check whether the node's database is safe to use in development mode.
 
     Returns `(contents, "")` if it is safe, and `(None, reason)` if it isn't.
@@ -304,7 +304,7 @@ def _may_be_laptop() -> bool:
     return bool(settings.DEBUG and settings.GOSSIP.allows_development)
 
 
-def _is_of_another_directory(node: NodeSettings, stored: "Contents") -> bool:
+def _is_of_another_directory(node: NodeSettings, stored: Contents) -> bool:
     """Return True if a node with another data directory last used this PostgreSQL database."""
     alias = node.database_alias
     if stored.node_id is None or connections[alias].vendor == "sqlite":

@@ -55,7 +55,7 @@ import os
 from collections.abc import Awaitable, Coroutine
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, nullcontext, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from gossip import background
 from gossip.conf import NodeSettings, data_dir
@@ -98,7 +98,6 @@ The delay doubles after each failed start, up to `MAX_BACKOFF`.
 """
 MAX_BACKOFF: Final = 60.0
 
-T = TypeVar("T")
 Resource = AbstractAsyncContextManager[None]
 
 _log = get_logger()
@@ -291,7 +290,7 @@ class Runner:
                 registry.give_up(str(lost))
                 await self._wait(asyncio.Event().wait())
 
-    async def _vacancy(self, held: AsyncExitStack) -> "Vacancy | None":
+    async def _vacancy(self, held: AsyncExitStack) -> Vacancy | None:
         """Return a `Vacancy` if this is a plain `rungossip` of a standalone node with Redis."""
         settings = self._settings
         if self._role is not Role.SERVER or settings.embedded or settings.redis_url is None:
@@ -328,7 +327,7 @@ class Runner:
         return election, builder
 
     async def _replace_worker(
-        self, held: AsyncExitStack, vacancy: "Vacancy"
+        self, held: AsyncExitStack, vacancy: Vacancy
     ) -> tuple[Election, EngineBuilder] | None:
         """Try to replace a missing worker. Return None if this process stays a web process."""
         if not await self._wait(vacancy.confirm()):
@@ -448,7 +447,7 @@ class Runner:
         if any(self._published):
             self._jobs.start(publisher.publish_in_memory(*self._published))
 
-    async def _wait(self, step: Awaitable[T]) -> T:
+    async def _wait[T](self, step: Awaitable[T]) -> T:
         """Return the result of a slow step. On a stop, cancel the step and raise `_Stopped`."""
         doing = asyncio.ensure_future(step)
         try:
@@ -484,7 +483,7 @@ def _election_of(settings: NodeSettings, role: Role) -> AbstractAsyncContextMana
     return by_lease(settings, settings.redis_url, web=role.has_port)
 
 
-async def _first(kept: "asyncio.Future[Any]", other: Coroutine[Any, Any, object]) -> None:
+async def _first(kept: asyncio.Future[Any], other: Coroutine[Any, Any, object]) -> None:
     """Wait until `kept` or `other` finishes, and then cancel `other` but not `kept`."""
     waiting = asyncio.create_task(other)
     try:

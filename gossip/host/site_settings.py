@@ -9,7 +9,7 @@ import os
 from collections.abc import Container, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from django.core.exceptions import ImproperlyConfigured
 
@@ -17,8 +17,6 @@ from gossip.conf import ALIAS, NodeSettings, data_dir, load_given
 from gossip.conf.variables import STANDALONE_ONLY, VARIABLES
 from gossip.core.errors import ConfigurationError
 from gossip.host.launch import launch
-
-T = TypeVar("T")
 
 PORT: Final = "8000"
 """The default port of a site, which is the same as that of `runserver`, Daphne and uvicorn."""
@@ -93,5 +91,5 @@ def _invalid_generic_names(environ: Mapping[str, str]) -> Iterator[str]:
                 yield variable.name
 
 
-def _without(variables: Mapping[str, T], names: Container[str]) -> dict[str, T]:
+def _without[T](variables: Mapping[str, T], names: Container[str]) -> dict[str, T]:
     return {name: value for name, value in variables.items() if name not in names}

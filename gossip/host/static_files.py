@@ -79,14 +79,14 @@ class StaticFiles:
 
         return serve
 
-    def _harden(self, headers: "Headers", _path: str, url: str) -> None:
+    def _harden(self, headers: Headers, _path: str, url: str) -> None:
         headers["X-Content-Type-Options"] = "nosniff"
         if url.removeprefix(self._prefix).partition("/")[0] in _OUR_APPS:
             # Block scripts in case one of our static files is opened directly as a page.
             headers["Content-Security-Policy"] = "default-src 'none'; style-src 'unsafe-inline'"
 
 
-def _finders() -> Iterable["BaseFinder"]:
+def _finders() -> Iterable[BaseFinder]:
     from django.contrib.staticfiles import finders
 
     if settings.GOSSIP.beside_site:

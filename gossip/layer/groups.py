@@ -19,7 +19,7 @@ from collections.abc import Iterable, Mapping
 from concurrent.futures import Future, InvalidStateError
 from contextlib import suppress
 from hashlib import sha256
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -34,7 +34,7 @@ MESSAGES: Final = "gossip.messages"
 Like `ENTRIES` and `MEMBERS`, it is also the prefix of the group's name.
 """
 
-Item: TypeAlias = Change | Message | Gap
+type Item = Change | Message | Gap
 
 _encode = msgspec.json.Encoder().encode
 

@@ -185,8 +185,6 @@ class _Group:
             text = library_text(error, settings.GOSSIP.redis_passwords)
             self._outage.begin(explain(error, quote=False)[0], error=text)
             return False
-        finally:
-            _raise_if_cancelled()
         self._outage.end()
         return True
 
@@ -227,13 +225,3 @@ async def _fill(changes: list[Item], watch: Subscription[Any]) -> bool:
         changes += batch
         size += sum(change.size for change in batch)
     return size >= FULL_BATCH_BYTES
-
-
-def _raise_if_cancelled() -> None:
-    """Raise a pending cancellation, which redis-py may swallow before Python 3.12.
-
-    See `gossip.runtime.tasks`.
-    """
-    task = asyncio.current_task()
-    if task is not None and task.cancelling():
-        raise asyncio.CancelledError

@@ -68,7 +68,7 @@ def _from_services() -> list[KeyHolder]:
 def _over_http(missing: GossipError) -> list[KeyHolder]:
     try:
         listed, absent = _get_peers("all"), _get_peers(ABSENT)
-    except (OSError, HTTPException, ValueError):
+    except OSError, HTTPException, ValueError:
         raise missing from None
     peers = [*listed, *(peer | {"status": ABSENT} for peer in absent)]
     return [

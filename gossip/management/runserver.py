@@ -93,7 +93,7 @@ def _with_request_log(application: Application) -> Application:
     return serve
 
 
-async def _run_until_edit(runner: "Runner") -> int:
+async def _run_until_edit(runner: Runner) -> int:
     # Imported here, because the runner imports our models. If Django's setup has failed, a
     # top-level import would raise a second error that hides the original one.
     from gossip.host.runner import run_command

@@ -20,7 +20,7 @@ from gossip.core.errors import GossipError, Unavailable, WriteUnanswered
 from gossip.core.health import Problem
 from gossip.core.stats import Overview
 from gossip.rpc import protocol
-from gossip.rpc.protocol import Method, P, SendBuffer, Stream, T, Worker, lag_tolerant_timeout
+from gossip.rpc.protocol import Method, SendBuffer, Stream, Worker, lag_tolerant_timeout
 from gossip.rpc.server import Address, authorization
 from gossip.rpc.shared_streams import Receiver
 from gossip.rpc.snapshot import members_outdated
@@ -182,7 +182,7 @@ class RpcClient:
         except TimeoutError:
             raise Unavailable(self.last_error) from None
 
-    async def call(self, method: Method[P, T], *arguments: P.args, **_: P.kwargs) -> T:
+    async def call[**P, T](self, method: Method[P, T], *arguments: P.args, **_: P.kwargs) -> T:
         """Call a method in the worker and return its result.
 
         Pass all arguments by position.
@@ -196,9 +196,9 @@ class RpcClient:
         )
         return result
 
-    async def stream(
+    async def stream[**P, T](
         self, within: float, method: Stream[P, T], *arguments: P.args, **_: P.kwargs
-    ) -> AsyncGenerator[T, None]:
+    ) -> AsyncGenerator[T]:
         """Request a listing from the worker on a new connection, and yield its items.
 
         Raises `Unavailable` if the worker is lost, or if an item takes more than `within` seconds.
@@ -248,7 +248,7 @@ class RpcClient:
             protocol.abort(connection)
         return connection
 
-    def last(self, method: Method[[], T]) -> T:
+    def last[T](self, method: Method[[], T]) -> T:
         """Return a method's cached result, or raise `Unavailable` if there is none."""
         if method not in self._cached:
             raise Unavailable(self.last_error)
@@ -266,7 +266,7 @@ class RpcClient:
             raise protocol.to_exception(response.fault)
         return response.result
 
-    async def _wait_for_session(self) -> "_Session":
+    async def _wait_for_session(self) -> _Session:
         """Return the current session. If it was lost recently, wait briefly for a new worker."""
         if not (self.connected or self._closing):
             await self.wait_connected(self._last_response_at + TAKEOVER_TIMEOUT - monotonic())
@@ -352,7 +352,7 @@ class RpcClient:
                     return address, await _open_connection(address, protocol.CALLS)
             raise
 
-    async def _check(self, session: "_Session") -> None:
+    async def _check(self, session: _Session) -> None:
         """Refresh the cached results. If the node does not respond, fail all pending calls."""
         try:
             async with lag_tolerant_timeout(RESPONSE_TIMEOUT):
@@ -395,7 +395,7 @@ class RpcClient:
         # first attempts to connect to peers, so the call could block for about two seconds.
         return Problem.STARTING in now.problems
 
-    def _note_lost(self, session: "_Session") -> None:
+    def _note_lost(self, session: _Session) -> None:
         if self._session is not session:
             return
         self._session = None
@@ -440,7 +440,7 @@ class _Session:
     """
 
     def __init__(
-        self, connection: ClientConnection, tasks: Tasks, lost: Callable[["_Session"], None]
+        self, connection: ClientConnection, tasks: Tasks, lost: Callable[[_Session], None]
     ) -> None:
         self._connection = connection
         self._lost = lost

@@ -8,7 +8,7 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 from weakref import WeakKeyDictionary
 
 from django.core.exceptions import SynchronousOnlyOperation
@@ -24,8 +24,6 @@ from gossip.stores.damage import gap
 from gossip.stores.loading import Contents, contents, load_entries, load_entry
 from gossip.stores.sqlite import is_read_only
 from gossip.utils.process_detection import NEEDS_THREADS
-
-T = TypeVar("T")
 
 READ_TIMEOUT: Final = 2.5
 """The timeout for one database read by `StoredEntries`, in seconds."""
@@ -43,7 +41,7 @@ _submitting: Final = threading.RLock()
 
 It is held both while a read is submitted and while the process forks.
 """
-_disconnecting: Final["WeakKeyDictionary[StoredEntries, Future[None]]"] = WeakKeyDictionary()
+_disconnecting: Final[WeakKeyDictionary[StoredEntries, Future[None]]] = WeakKeyDictionary()
 """Maps each reader to the job that closes its database connection. A fork waits for these jobs."""
 
 
@@ -85,7 +83,7 @@ class StoredEntries:
         """Read all these keys from the database, blocking the caller. Unknown keys give None."""
         return self.read_now(lambda: [_get(self._alias, key) for key in keys])
 
-    def read_now(self, read: Callable[[], T]) -> T:
+    def read_now[T](self, read: Callable[[], T]) -> T:
         """Run `read` in the reader's thread, and wait up to `READ_TIMEOUT` seconds for it."""
         reading = self._submit(read)
         try:
@@ -104,14 +102,14 @@ class StoredEntries:
         """Return a summary of the database's contents."""
         return await self._run(partial(contents, alias=self._alias))
 
-    async def _run(self, read: Callable[[], T]) -> T:
+    async def _run[T](self, read: Callable[[], T]) -> T:
         try:
             async with asyncio.timeout(READ_TIMEOUT):
                 return await asyncio.wrap_future(self._submit(read))
         except (ConfigurationError, TimeoutError) as error:
             raise Unavailable(f"neither a worker nor the database answers: {error}") from error
 
-    def _submit(self, read: Callable[[], T]) -> Future[T]:
+    def _submit[T](self, read: Callable[[], T]) -> Future[T]:
         self._check_open()
         with _submitting:
             earlier, latest = self._more_work, threading.Event()
@@ -132,7 +130,7 @@ class StoredEntries:
         if not self._alias:
             raise Unavailable("the node does not answer, and its database is not this project's")
 
-    def _read(self, read: Callable[[], T]) -> T:
+    def _read[T](self, read: Callable[[], T]) -> T:
         self._check_open()
         if (file := _file_identity(self._alias)) != self._file:
             self._disconnect()
@@ -208,7 +206,7 @@ class DirectReads(SynchronousReader):
             yield step
             after = step[-1].key
 
-    def read_now(self, read: Callable[[], T]) -> T:
+    def read_now[T](self, read: Callable[[], T]) -> T:
         """Call `read` in the current thread, and then close the database connection."""
         try:
             return read()

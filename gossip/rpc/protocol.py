@@ -18,10 +18,7 @@ from typing import (
     Any,
     Concatenate,
     Final,
-    ParamSpec,
     Protocol,
-    TypeAlias,
-    TypeVar,
     get_args,
     get_origin,
     get_type_hints,
@@ -125,11 +122,9 @@ class Worker(NodeInterface, Protocol):
         """Stream the messages for these topics. An initial empty list confirms the subscription."""
 
 
-P = ParamSpec("P")
-T = TypeVar("T")
-Method: TypeAlias = Callable[Concatenate[Worker, P], Coroutine[Any, Any, T]]
+type Method[**P, T] = Callable[Concatenate[Worker, P], Coroutine[Any, Any, T]]
 """A coroutine method of `Worker`, such as `Worker.write`."""
-Stream: TypeAlias = Callable[Concatenate[Worker, P], AsyncIterator[T]]
+type Stream[**P, T] = Callable[Concatenate[Worker, P], AsyncIterator[T]]
 
 
 class RpcRequest(msgspec.Struct, frozen=True, array_like=True):

@@ -20,7 +20,7 @@ from gossip.core.user_messages import Outgoing
 from gossip.rpc.client import RESPONSE_TIMEOUT, RpcClient, no_worker
 from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.forwarding import ForwardingHub
-from gossip.rpc.protocol import WORKER, Method, P, T, Worker
+from gossip.rpc.protocol import WORKER, Method, Worker
 from gossip.rpc.read_cache import ReadCache
 from gossip.rpc.server import Address
 from gossip.rpc.snapshot import ClusterSnapshot
@@ -182,7 +182,7 @@ class RemoteNode:
                 return self._asking.result(BLOCKING_TIMEOUT)
             except Unsure:
                 raise
-            except (TimeoutError, Unavailable):
+            except TimeoutError, Unavailable:
                 self._mark_stale()
         return self._fallback().get_now(keys)
 
@@ -274,7 +274,7 @@ class RemoteNode:
 
     async def _listing(
         self, within: float, prefix: str, after: str, *, live: bool
-    ) -> AsyncGenerator[list[Entry], None]:
+    ) -> AsyncGenerator[list[Entry]]:
         """Yield a listing from the worker in chunks.
 
         If `KEPT_STREAMS` listings already have an open stream, this one opens a short-lived stream
@@ -358,7 +358,7 @@ class RemoteNode:
     async def forget(self, node_id: str) -> None:
         await self.client.call(Worker.forget, node_id)
 
-    async def _latest(self, method: Method[[], T]) -> T:
+    async def _latest[T](self, method: Method[[], T]) -> T:
         try:
             return await self._call_if_connected(method)
         except Unavailable:
@@ -375,10 +375,10 @@ class RemoteNode:
         """
         self.client.stale = WORKER
 
-    def _snapshot_is_newer(self, method: Method[[], T]) -> bool:
+    def _snapshot_is_newer[T](self, method: Method[[], T]) -> bool:
         return not self.refusal and self._snapshot_at > self.client.kept_at(method)
 
-    async def _call_if_connected(
+    async def _call_if_connected[**P, T](
         self, method: Method[P, T], *arguments: P.args, **_: P.kwargs
     ) -> T:
         self._require_connection()

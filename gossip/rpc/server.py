@@ -4,7 +4,6 @@ import asyncio
 import errno
 import logging
 import os
-import sys
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import aclosing, asynccontextmanager, suppress
 from functools import partial
@@ -142,7 +141,7 @@ class RpcServer:
         }
         if settings is not None:
             self._handlers[protocol.SETTINGS] = partial(settings_check.serve, settings)
-        self._streams: dict[str, Callable[..., AsyncGenerator[object, None]]] = {
+        self._streams: dict[str, Callable[..., AsyncGenerator[object]]] = {
             "steps": self._steps,
             "changes": self._changes,
             "messages": self._messages,
@@ -182,10 +181,9 @@ class RpcServer:
     async def open_socket(self, path: str) -> None:
         """Listen on a private Unix socket. The caller is responsible for removing its file."""
         options = {"process_request": partial(self._admit, private=True), **_OPTIONS}
-        if sys.version_info >= (3, 13):
-            # Stop asyncio from deleting the socket file when the server closes. It would use the
-            # temporary path from `short_path`, which is no longer valid by then.
-            options["cleanup_socket"] = False
+        # Stop asyncio from deleting the socket file when the server closes. It would use the
+        # temporary path from `short_path`, which is no longer valid by then.
+        options["cleanup_socket"] = False
         self._server = await unix_serve(self._serve, sock=private_socket(Path(path)), **options)
 
     async def close(self) -> None:
@@ -295,7 +293,7 @@ class RpcServer:
 
     # Streams
 
-    async def _begin(self, request: protocol.RpcRequest) -> AsyncGenerator[object, None]:
+    async def _begin(self, request: protocol.RpcRequest) -> AsyncGenerator[object]:
         await self._check()
         stream = self._streams[request.method]
         return stream(*protocol.arguments_of(request))
@@ -320,15 +318,13 @@ class RpcServer:
             end = protocol.error_response(0, error, node.stale)
         await connection.send(protocol.encode(end))
 
-    async def _steps(
-        self, prefix: str, after: str, live: bool
-    ) -> AsyncGenerator[list[Entry], None]:
+    async def _steps(self, prefix: str, after: str, live: bool) -> AsyncGenerator[list[Entry]]:
         async for step in self._node.entries(prefix, after, live=live):
             yield step
 
     async def _changes(
         self, interest: ChangeFilter, after: str | None
-    ) -> AsyncGenerator[protocol.WatchStarted | list[Change], None]:
+    ) -> AsyncGenerator[protocol.WatchStarted | list[Change]]:
         watch = await self._node.watch(interest, after, asyncio.get_running_loop())
         try:
             yield protocol.WatchStarted(watch.start, watch.resumed)
@@ -337,7 +333,7 @@ class RpcServer:
         finally:
             watch.close()
 
-    async def _messages(self, topics: Topics) -> AsyncGenerator[list[Message | Gap], None]:
+    async def _messages(self, topics: Topics) -> AsyncGenerator[list[Message | Gap]]:
         listener = await self._node.listen(topics, asyncio.get_running_loop())
         try:
             yield []

@@ -45,7 +45,7 @@ class Sender:
         self,
         connection: Connection,
         node: NodeInterface,
-        begin: Callable[[RpcRequest], Awaitable[AsyncGenerator[object, None]]],
+        begin: Callable[[RpcRequest], Awaitable[AsyncGenerator[object]]],
         sending: Tasks,
     ) -> None:
         self._connection = connection

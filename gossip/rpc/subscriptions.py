@@ -6,7 +6,7 @@ The subscriptions share one connection to the worker. See `gossip.rpc.shared_str
 import asyncio
 from collections.abc import Callable, Hashable
 from functools import partial
-from typing import Any, Generic
+from typing import Any
 from weakref import WeakValueDictionary
 
 import msgspec
@@ -22,7 +22,7 @@ from gossip.runtime.streams.watch import (
     Change,
     ChangeFilter,
     Subscription,
-    T,
+    SubscriptionItem,
     Watch,
     WatchEnded,
     WatchRefused,
@@ -30,7 +30,7 @@ from gossip.runtime.streams.watch import (
 from gossip.runtime.streams.watchers import OF_CHANGES, ReaderKind, WatchCounts, Watchers
 
 
-class _Subscriptions(Generic[T]):
+class _Subscriptions[T: SubscriptionItem]:
     """Relays items from the worker to the subscribers in this process.
 
     `identity` returns the same value for all copies of an item, and is used to deduplicate them.

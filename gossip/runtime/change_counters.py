@@ -112,7 +112,7 @@ class ChangeCounters:
                 os.lseek(self._descriptor, 0, os.SEEK_SET)
                 os.lockf(self._descriptor, os.F_TLOCK, 0)
                 self.shared = True
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 self.close()
         if not self.shared:
             return None

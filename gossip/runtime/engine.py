@@ -58,7 +58,7 @@ class EngineComponents:
     """The parts of an engine. `gossip.host.builder` creates them."""
 
     config: Config
-    node: "Node"
+    node: Node
     load: Callable[[], Iterator[Restored | Loaded]]
     """A generator function that loads the stored data.
 

@@ -88,7 +88,7 @@ class InProcessNode:
     stale_for = 0.0
 
     def __init__(
-        self, node: "Node", driver: Driver, owner: EngineStatus, offline_dir: str = ""
+        self, node: Node, driver: Driver, owner: EngineStatus, offline_dir: str = ""
     ) -> None:
         self._node = node
         self._driver = driver

@@ -94,7 +94,7 @@ class MessageQueue:
     It calls `announce` when messages become available. The driver then fetches them with `take`.
     """
 
-    def __init__(self, node: "Node", announce: Callable[[], None]) -> None:
+    def __init__(self, node: Node, announce: Callable[[], None]) -> None:
         self._node = node
         self._announce = announce
         self._accepted: list[Outgoing] = []

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from threading import Thread
-from typing import Any, TypeVar
+from typing import Any
 
 from gossip.utils.log import get_logger
 
@@ -14,12 +14,11 @@ CANCEL_TIMEOUT = 0.3
 CANCEL_EVERY = 0.05
 """Seconds to wait before cancelling a task again, if it is still running."""
 
-T = TypeVar("T")
 
 _log = get_logger()
 
 
-def in_thread(call: Callable[[], T]) -> asyncio.Future[T]:
+def in_thread[T](call: Callable[[], T]) -> asyncio.Future[T]:
     """Run a blocking call in its own daemon thread, and return a future for its result.
 
     Use this for calls that may never return, such as a query to a hung database. At exit, Python
@@ -63,9 +62,7 @@ def report_failure(task: asyncio.Task[None]) -> None:
 async def cancel(*tasks: asyncio.Task[Any]) -> None:
     """Cancel the tasks repeatedly until they have all ended.
 
-    One cancellation may not be enough. Before Python 3.12, `asyncio.wait_for` swallows a
-    cancellation that arrives just as its awaitable completes, and redis-py uses `wait_for` for
-    everything that it sends.
+    One cancellation may not be enough, because a library that the task calls can swallow it.
     """
     pending = {task for task in tasks if not task.done()}
     while pending:

@@ -56,7 +56,7 @@ With smaller reads, the overhead of reading would exceed the cost of handling th
 """
 
 _REASON_BYTES: Final = 123
-_flooding: Final["WeakSet[BudgetedReads]"] = WeakSet()
+_flooding: Final[WeakSet[BudgetedReads]] = WeakSet()
 _warnings: Final = ThrottledWarnings()
 
 

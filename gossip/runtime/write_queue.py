@@ -18,7 +18,7 @@ from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import nullcontext
 from itertools import count
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -57,10 +57,8 @@ The wait is limited so that a frozen peer can't stop an import.
 _POLL_INTERVAL: Final = 0.005
 _LIMITS: Final = Limits()
 
-T = TypeVar("T")
 
-
-class Written(msgspec.Struct, Generic[T], frozen=True, array_like=True):
+class Written[T](msgspec.Struct, frozen=True, array_like=True):
     """The result of a write, together with the number of nodes that stored it.
 
     The HTTP API uses this class. Functions such as `set` return only the result.

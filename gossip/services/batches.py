@@ -4,7 +4,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import KW_ONLY, dataclass
 from itertools import islice
-from typing import TypeVar
 
 import msgspec
 
@@ -27,8 +26,6 @@ from gossip.services.validation import (
     plain_string,
     value_text,
 )
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -431,7 +428,7 @@ def key_in(line: bytes) -> str | None:
     """Return the `key` field of an invalid write or entry, if it can be decoded."""
     try:
         return msgspec.json.decode(line, type=_Keyed).key
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return None
 
 
@@ -442,7 +439,7 @@ def with_key(key: str | None, fault: EntryFault) -> EntryFault:
     return EntryFault(fault.reason, f"{key[: LIMITS.key]!r}: {fault}", key)
 
 
-def checked_count(items: Iterable[T]) -> Sequence[T]:
+def checked_count[T](items: Iterable[T]) -> Sequence[T]:
     """Return the items of a batch, or raise `EntryFault` if there are too many."""
     taken = list(islice(items, LIMITS.batch_keys + 1))
     if len(taken) > LIMITS.batch_keys:

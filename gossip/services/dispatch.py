@@ -12,7 +12,7 @@ that runs it. How one of its coroutines runs depends on where the caller is:
 
 import asyncio
 from collections.abc import Callable, Coroutine
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from gossip.core.errors import GossipError, Unavailable, WriteUnanswered
 from gossip.runtime import registry
@@ -27,7 +27,6 @@ This leaves time for a write to commit, which normally takes milliseconds, and t
 five seconds for other nodes to confirm it.
 """
 
-T = TypeVar("T")
 
 _OWN_NODE_DOWN: Final = "the node of this process is starting or stopping, or has failed"
 
@@ -119,7 +118,7 @@ def check_store() -> None:
         raise Unavailable(why)
 
 
-def read(node: NodeReader, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
+def read[T](node: NodeReader, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
     """Wrap a read from the node so that it can be awaited in any event loop.
 
     If the node runs in a different loop, the read raises `Unavailable` after `TIMEOUT` seconds.
@@ -129,7 +128,7 @@ def read(node: NodeReader, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, 
     return run_in_node_loop(node, work, Unavailable)
 
 
-async def run_in_node_loop(
+async def run_in_node_loop[T](
     node: NodeReader,
     work: Coroutine[Any, Any, T],
     timeout_error: Callable[[str], GossipError] = WriteUnanswered,
@@ -144,7 +143,7 @@ async def run_in_node_loop(
         raise timeout_error(_timeout_message()) from None
 
 
-def wait(
+def wait[T](
     instead: str,
     work: Callable[[], Coroutine[Any, Any, T]],
     timeout_error: Callable[[str], GossipError] = Unavailable,
@@ -179,7 +178,7 @@ def refuse_own_loop(node: NodeReader, instead: str) -> None:
         )
 
 
-def _run_without_loop(work: Coroutine[Any, Any, T]) -> T:
+def _run_without_loop[T](work: Coroutine[Any, Any, T]) -> T:
     try:
         work.send(None)
     except StopIteration as done:

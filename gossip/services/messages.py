@@ -8,7 +8,7 @@ from concurrent import futures
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from itertools import islice
 from math import ceil
-from typing import Any, Final, Generic, Self, TypeVar, cast
+from typing import Any, Final, Self, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -30,8 +30,6 @@ from gossip.services.validation import (
     value_text,
 )
 from gossip.services.watching import opened
-
-T = TypeVar("T", bound=Message | Gap)
 
 LONGEST_WAIT: Final = 300
 """The largest `wait` that you can pass to `ask` or `listen`, in seconds.
@@ -286,7 +284,7 @@ async def alisten(prefix: str = "", *, internal: bool = False) -> AsyncIterator[
         yield listener
 
 
-def listen(prefix: str = "", *, wait: float | None = None) -> "Blocking[Message | Gap]":
+def listen(prefix: str = "", *, wait: float | None = None) -> Blocking[Message | Gap]:
     """Receive the messages and queries whose topic starts with a prefix.
 
     Use this function in a `with` statement, and iterate over the result. You receive the messages
@@ -332,7 +330,7 @@ def listen(prefix: str = "", *, wait: float | None = None) -> "Blocking[Message 
     return dispatch.wait("alisten", lambda: _blocking(_subscribe(topics), wait))
 
 
-def aask(topic: str, value: object, *, to: str | None = None, wait: float = 5.0) -> "Query":
+def aask(topic: str, value: object, *, to: str | None = None, wait: float = 5.0) -> Query:
     """Send a query to all members, or to one of them, and collect the replies.
 
     This is the async version of `ask`, which describes the details.
@@ -354,7 +352,7 @@ def aask(topic: str, value: object, *, to: str | None = None, wait: float = 5.0)
 
 def ask(
     topic: str, value: object, *, to: str | None = None, wait: float = 5.0
-) -> "Blocking[Message]":
+) -> Blocking[Message]:
     """Send a query to all members, or to one of them, and collect the replies.
 
     The query is sent immediately. Use this function in a `with` statement, and iterate over the
@@ -463,7 +461,7 @@ class Query:
                 yield reply
 
 
-class Blocking(Generic[T]):
+class Blocking[T: Message | Gap]:
     """A synchronous iterator of messages, and a context manager that closes it.
 
     `listen` and `ask` return this. It must be created in the node's event loop, because that is
@@ -637,11 +635,15 @@ async def _replies(
             timer.cancel()
 
 
-async def _blocking(begin: Coroutine[Any, Any, Subscription[T]], wait: float | None) -> Blocking[T]:
+async def _blocking[T: Message | Gap](
+    begin: Coroutine[Any, Any, Subscription[T]], wait: float | None
+) -> Blocking[T]:
     return Blocking(await begin, wait)
 
 
-def _finish(subscription: Subscription[T], timer: asyncio.TimerHandle | None = None) -> None:
+def _finish[T: Message | Gap](
+    subscription: Subscription[T], timer: asyncio.TimerHandle | None = None
+) -> None:
     """Stop accepting messages. The reader still receives those that are already queued."""
     if timer is not None:
         timer.cancel()

@@ -9,7 +9,7 @@ from collections.abc import Set as AbstractSet
 from datetime import date, time, timedelta
 from decimal import Decimal
 from numbers import Real
-from typing import Any, SupportsIndex, TypeVar, cast
+from typing import Any, SupportsIndex, cast
 from uuid import UUID
 
 import msgspec
@@ -21,8 +21,6 @@ from gossip.core.limits import Limits
 from gossip.core.replica.canonical_json import exact
 from gossip.core.replica.conditions import Absent, All, AtVersion, Condition, OneOf, Present, Simple
 from gossip.core.replica.entries import MAX_VERSION
-
-T = TypeVar("T")
 
 LIMITS = Limits()
 """The size limits that the node enforces, such as `LIMITS.key` and `LIMITS.value` in bytes."""
@@ -68,7 +66,7 @@ def checked_key(key: str) -> str:
     return checked_identifier("key", key)
 
 
-def plain_string(given: T) -> T:
+def plain_string[T](given: T) -> T:
     """Convert an instance of a `str` subclass to a plain string. Return other objects unchanged.
 
     The node can't encode a subclass such as Django's `SafeString`. Don't use `str()` for this,
@@ -99,7 +97,7 @@ def checked_string(argument: str, given: object, reason: str = "") -> str:
     return plain_string(given)
 
 
-def checked_iterable(keys: Iterable[T]) -> Iterable[T]:
+def checked_iterable[T](keys: Iterable[T]) -> Iterable[T]:
     """Return `keys`, or raise `EntryFault` for a string, whose characters would be used as keys."""
     if isinstance(keys, bytes | bytearray | str | Promise):
         raise EntryFault(
@@ -266,7 +264,7 @@ def _json(value: object) -> bytes:
             "The value contains a string that is not valid Unicode, because it has a lone"
             " surrogate. Remove that character, or encode the string, for example in Base64.",
         ) from None
-    except (OverflowError, ValueError):  # Python refuses to print over 4,300 digits.
+    except OverflowError, ValueError:  # Python refuses to print over 4,300 digits.
         raise EntryFault(
             "value-json",
             "The value contains a number that is out of range for JSON. Store it as a string.",

@@ -46,7 +46,7 @@ class Disk(msgspec.Struct):
     unsynced: bool = False
     """Whether fsync fails, so that the outcome of a commit is unknown."""
 
-    def copy(self) -> "Disk":
+    def copy(self) -> Disk:
         """Return a backup."""
         return Disk(
             dict(self.entries),

@@ -32,22 +32,22 @@ class SocketOwner(Protocol):
     name: str
     alive: bool
 
-    def opened(self, end: "End", dialed: str | None) -> None:
+    def opened(self, end: End, dialed: str | None) -> None:
         """Handle a new connection. `dialed` is its URL if this process opened it, or None."""
 
     def dial_failed(self, url: str, refused: bool) -> None:
         """Handle a failed connection attempt. `refused` means that nothing listens on the host."""
 
-    def received(self, end: "End", frame: bytes) -> None:
+    def received(self, end: End, frame: bytes) -> None:
         """A frame arrived."""
 
-    def closed(self, end: "End", code: int | None) -> None:
+    def closed(self, end: End, code: int | None) -> None:
         """Handle the end of a connection. `code` is None if the connection broke.
 
         This is called at most once, and is the last call for that connection.
         """
 
-    def ends(self) -> Iterable["End"]:
+    def ends(self) -> Iterable[End]:
         """Return the connections of this process."""
 
 
@@ -56,7 +56,7 @@ class End:
 
     __slots__ = ("closing", "dialed", "free", "horizon", "link", "open", "owner", "peer", "usable")
 
-    peer: "End"
+    peer: End
     link: LinkId
     """The owner's number for the connection, assigned in `SocketOwner.opened`."""
 

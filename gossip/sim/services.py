@@ -7,7 +7,6 @@ for real requests. This module does the waiting, and records the outcomes.
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext, suppress
 from functools import partial
-from typing import TypeAlias
 
 from gossip.core import client_rules
 from gossip.core.errors import Incomplete, Unsure
@@ -19,7 +18,7 @@ from gossip.sim.world import World
 NOT_FOUND = "not found"
 """The reason that is recorded if a conditional delete finds no value, and so writes nothing."""
 
-_Call: TypeAlias = Iterator[None]
+type _Call = Iterator[None]
 """A request in progress. Like a coroutine, it yields whenever it has to wait."""
 
 

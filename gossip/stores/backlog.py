@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable
 from itertools import islice
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
@@ -11,9 +11,6 @@ from gossip.runtime.history import Record
 
 MAX_QUEUED_RECORDS = 1_000
 """The maximum number of queued history records. Beyond this, the oldest are dropped."""
-
-K = TypeVar("K")
-T = TypeVar("T")
 
 
 class QueuedSyncStatus(NamedTuple):
@@ -138,5 +135,5 @@ class Backlog:
             self.add_record(record)
 
 
-def _take(waiting: dict[K, T], limit: int) -> dict[K, T]:
+def _take[K, T](waiting: dict[K, T], limit: int) -> dict[K, T]:
     return {key: waiting.pop(key) for key in list(islice(waiting, limit))}

@@ -120,7 +120,7 @@ def _own_key(path: Path) -> Ed25519PrivateKey:
 def _parse_key(path: Path, pem: str) -> Ed25519PrivateKey:
     try:
         key = load_pem_private_key(pem.encode(), password=None)
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         key = None
     if not isinstance(key, Ed25519PrivateKey):
         raise ConfigurationError(

@@ -137,7 +137,7 @@ def _plainly_has_hash(value: bytes | None, expected: bytes) -> bool:
 def _has_hash(spelled: Callable[[bytes], bytes], value: bytes, expected: bytes) -> bool:
     try:
         return sha256(spelled(value)).digest() == expected
-    except (EntryFault, ValueError, RecursionError):
+    except EntryFault, ValueError, RecursionError:
         return False
 
 

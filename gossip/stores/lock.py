@@ -67,7 +67,7 @@ class DirectoryTaken(ConfigurationError):
         self.holder = holder
 
 
-_held: WeakSet["EngineLock"] = WeakSet()
+_held: WeakSet[EngineLock] = WeakSet()
 
 
 def _release_after_fork() -> None:

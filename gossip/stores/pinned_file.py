@@ -29,7 +29,7 @@ from weakref import WeakSet
 
 from django.db import connections
 
-_pinned: Final[dict[Path, "_Pin"]] = {}
+_pinned: Final[dict[Path, _Pin]] = {}
 
 
 class _Pin:
@@ -53,7 +53,7 @@ class _Pin:
     def _check(self) -> bool:
         try:
             found = self._path.stat()
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             self._lost = self._first is not None
         except OSError:
             # Keep the previous result, because other errors don't mean that the file is gone. If

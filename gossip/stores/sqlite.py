@@ -50,9 +50,9 @@ _NOT_COMMITTED: Final = ("SQLITE_FULL", "SQLITE_IOERR_WRITE", "SQLITE_BUSY")
 """Errors after which a commit has certainly failed, because SQLite wrote no commit marker."""
 
 _creating = threading.Lock()
-_open: Final["WeakSet[Connection]"] = WeakSet()
+_open: Final[WeakSet[Connection]] = WeakSet()
 """The open instances of `Connection`, except those created with `:memory:` or a `file:` URI."""
-_inherited: Final[set["Connection"]] = set()
+_inherited: Final[set[Connection]] = set()
 
 
 class Connection(sqlite3.Connection):

@@ -13,7 +13,7 @@ data counts as complete.
 Call the functions that write inside a transaction.
 """
 
-from typing import Final, TypeVar
+from typing import Final
 from zlib import crc32
 
 import msgspec
@@ -26,7 +26,6 @@ from gossip.utils.log import get_logger
 
 log = get_logger()
 
-T = TypeVar("T")
 
 UNREADABLE: Final = SyncStatus(complete=False)
 """The status to use if the stored one is damaged. It makes the node repeat its initial sync."""
@@ -126,13 +125,13 @@ def _parts(alias: str, *names: str) -> dict[str, bytes | None]:
     }
 
 
-def _decoded(parts: dict[str, bytes | None], name: str, shape: type[T]) -> T:
+def _decoded[T](parts: dict[str, bytes | None], name: str, shape: type[T]) -> T:
     if (content := parts.get(name)) is None:
         raise msgspec.DecodeError(f"the row {name!r} is missing or has an invalid checksum")
     return msgspec.json.decode(content, type=shape)
 
 
-def read_part(alias: str, name: str, shape: type[T]) -> T | None:
+def read_part[T](alias: str, name: str, shape: type[T]) -> T | None:
     """Return a row's content, or None if the row is missing or damaged."""
     try:
         return _decoded(_parts(alias, name), name, shape)

@@ -97,7 +97,7 @@ class ScopedEngine:
                 self._saved = saved
                 self.background.run(self.engine.restore(state))
 
-    def copy(self, background: BackgroundLoop) -> "ScopedEngine":
+    def copy(self, background: BackgroundLoop) -> ScopedEngine:
         """Copy this node for a forked process, including the saved states that undo writes."""
         copied = ScopedEngine(background, self.engine.node.state)
         copied._saved = list(self._saved)

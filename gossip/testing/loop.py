@@ -3,11 +3,9 @@
 import asyncio
 import threading
 from collections.abc import Coroutine
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from gossip.runtime.timers import monotonic
-
-T = TypeVar("T")
 
 
 class _RealTimeLoop(asyncio.SelectorEventLoop):
@@ -26,7 +24,7 @@ class BackgroundLoop:
         self._loop = self._runner.get_loop()
         self._thread = threading.Thread(target=self._run_loop, name="gossip-testing", daemon=True)
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Run this coroutine in the loop and return its result. Call it from another thread."""
         return asyncio.run_coroutine_threadsafe(work, self._loop).result()
 

@@ -1,7 +1,6 @@
 """Records the messages that a test's node sends, and fakes the replies of other members."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import TypeAlias
 
 from gossip.core import user_messages
 from gossip.core.members.member import Status
@@ -10,7 +9,7 @@ from gossip.runtime.streams.listeners import Message
 from gossip.services.validation import value_text
 from gossip.testing.resettable import NODE_ID
 
-Responder: TypeAlias = Callable[[Message], object]
+type Responder = Callable[[Message], object]
 
 
 class MessageRecorder:

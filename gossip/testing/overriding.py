@@ -3,13 +3,11 @@
 import inspect
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextlib import ExitStack, asynccontextmanager, contextmanager
-from typing import Any, TypeVar
+from typing import Any
 from unittest import TestCase
 
 from gossip import services
 from gossip.testing.node import MemoryNode, memory_node
-
-Decorated = TypeVar("Decorated", bound=Callable[..., Any])
 
 _ENTRIES = "_gossip_entries"
 
@@ -69,7 +67,7 @@ class override_entries:  # noqa: N801  (named as those of Django and its package
     async def __aexit__(self, *_: object) -> None:
         self.__exit__()
 
-    def __call__(self, decorated: Decorated) -> Decorated:
+    def __call__[Decorated: Callable[..., Any]](self, decorated: Decorated) -> Decorated:
         if isinstance(decorated, type):
             self._decorate_class(decorated)
             return decorated

@@ -95,7 +95,8 @@ class Options:
         """Build the options from argparse's parsed arguments, ignoring unrelated ones."""
         known = {field.name: given[field.name] for field in fields(cls)}
         known["prefix"] = given["prefix"] or ""
-        return cls(**known | {"format": given["format"] and Format(given["format"])})
+        known["format"] = given["format"] and Format(given["format"])
+        return cls(**known)
 
 
 def add_export_options(parser: ArgumentParser) -> None:

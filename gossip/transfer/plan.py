@@ -4,7 +4,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from typing import Final, TypeVar
+from typing import Final
 
 from gossip.core.errors import GossipError
 from gossip.core.replica.entries import Entry
@@ -19,8 +19,6 @@ PROGRESS_INTERVAL: Final = 1.0
 """The minimum number of seconds between progress messages."""
 _ENDED: Final = "deleted or expired keys"
 _OWNED: Final = "keys that only their own node may write"
-
-T = TypeVar("T")
 
 
 class Progress:
@@ -37,7 +35,7 @@ class Progress:
             self._due = time.monotonic() + PROGRESS_INTERVAL
             sys.stderr.write(f"{self._done} {count:,}{self._of} entries\n")
 
-    def through(self, items: Iterable[T]) -> Iterator[T]:
+    def through[T](self, items: Iterable[T]) -> Iterator[T]:
         """Yield the items, while reporting how many have been processed."""
         for count, item in enumerate(items, start=1):
             yield item

@@ -5,7 +5,7 @@ import random
 import socket
 from collections.abc import Awaitable, Callable, Iterable
 from errno import ECONNREFUSED
-from typing import Final, TypeVar
+from typing import Final
 
 from aiohappyeyeballs import start_connection
 
@@ -16,8 +16,6 @@ NEXT_AFTER: Final = 0.25
 """Seconds to wait for one address before also trying the next (RFC 8305, section 8)."""
 
 _MAX_CAUSES = 3
-
-T = TypeVar("T")
 
 
 class ConnectFailed(GossipError):
@@ -37,7 +35,7 @@ class ConnectFailed(GossipError):
         self.refused = refused
 
 
-async def connect_first(
+async def connect_first[T](
     found: Candidates, port: int, handshake: Callable[[socket.socket], Awaitable[T]]
 ) -> T:
     """Connect, and return the result of the first handshake that succeeds.

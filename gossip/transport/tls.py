@@ -77,7 +77,7 @@ class _Loaded(NamedTuple):
     """A loaded TLS context and its certificate chain: our certificate first, then its issuers."""
 
     context: ssl.SSLContext
-    chain: "list[x509.Certificate]"
+    chain: list[x509.Certificate]
     authority: _Validity | None = None
     """The validity of the certificate authority in `GOSSIP_CA_FILE` that expires last.
 
@@ -103,7 +103,7 @@ class _Loaded(NamedTuple):
         return all(map(_is_valid, self.chain))
 
 
-def _is_valid(certificate: "x509.Certificate") -> bool:
+def _is_valid(certificate: x509.Certificate) -> bool:
     return certificate.not_valid_before_utc <= datetime.now(UTC) < certificate.not_valid_after_utc
 
 
@@ -236,7 +236,7 @@ def _load_for_peers(authorities: Path | None, certificate: Path | None) -> _Load
     return _Loaded(context, _chain(certificate), authority)
 
 
-def _chain(file: Path) -> "list[x509.Certificate]":
+def _chain(file: Path) -> list[x509.Certificate]:
     """Parse the certificates of a file that OpenSSL has accepted.
 
     If one can't be parsed, return just the first certificate, or an empty list if that fails too.
@@ -249,7 +249,7 @@ def _chain(file: Path) -> "list[x509.Certificate]":
         # One certificate in the file couldn't be parsed. It may be an issuer's, so try to parse
         # just the first certificate, which is the node's own.
         return [x509.load_pem_x509_certificate(file.read_bytes())]
-    except (OSError, ValueError, x509.InvalidVersion):
+    except OSError, ValueError, x509.InvalidVersion:
         # OpenSSL accepts more formats than `cryptography` does. Use the certificate anyway, but
         # warn that its expiry can't be checked.
         detail = (

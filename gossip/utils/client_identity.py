@@ -66,7 +66,7 @@ class Client:
         return cls((scope.get("client") or ("",))[0], headers, scope)
 
     @classmethod
-    def of_request(cls, request: "HttpRequest") -> Self:
+    def of_request(cls, request: HttpRequest) -> Self:
         """Return the client of a Django request, under either ASGI or WSGI."""
         reported = request.META.get("REMOTE_ADDR", "")
         protocol = request.META.get("SERVER_PROTOCOL", "")

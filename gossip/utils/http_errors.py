@@ -8,11 +8,11 @@ A new reason needs a hint here, a status in `devtools/openapi/reasons.py`, and i
 advice, pass `hint` to `error_json`, or raise an exception that has a `hint` attribute.
 """
 
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 import msgspec
 
-Effect: TypeAlias = Literal["none", "applied", "unknown"]
+Effect = Literal["none", "applied", "unknown"]
 """Whether the failed request changed anything, for example by storing a write.
 
 Clients use this to decide whether to retry, so it must be `unknown` whenever there is any doubt.

@@ -203,7 +203,7 @@ def forget(
             print_line(f"forgot {in_line(node_id)}")
 
 
-def _names(member: "Member") -> set[str]:
+def _names(member: Member) -> set[str]:
     """Return the strings that can identify a member: its ID, its name and its `HOST:PORT`.
 
     The address is included because health reports use it for members that have no name.
@@ -211,7 +211,7 @@ def _names(member: "Member") -> set[str]:
     return {member.node_id, member.name, urlsplit(member.gossip_endpoint or "").netloc} - {""}
 
 
-def _find(named: str, listed: list["Member"]) -> "Member":
+def _find(named: str, listed: list[Member]) -> Member:
     """Return the member with this ID, or else with this name or address.
 
     Raises `Failure` if no member matches, or if the choice is ambiguous.
@@ -262,7 +262,7 @@ def health(url: Url = None, token: Token = None, json: Json = False) -> None:
         raise typer.Exit(ExitCode.CONDITION)
 
 
-def _print_remedies(health: "Health") -> None:
+def _print_remedies(health: Health) -> None:
     """Print what each kind of problem means and what to do, wrapped to the terminal's width."""
     # Import these here, so that scripts and the other commands don't wait for them to load.
     from shutil import get_terminal_size

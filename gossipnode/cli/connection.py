@@ -38,7 +38,7 @@ because importing the classes would load the client for every command.
 
 
 @contextmanager
-def node(url: str | None, token: str | None, *, safe_to_repeat: bool = False) -> Iterator["Client"]:
+def node(url: str | None, token: str | None, *, safe_to_repeat: bool = False) -> Iterator[Client]:
     """Yield a `Client` for the node, and convert its errors to a `Failure` with an exit code.
 
     `UNREACHABLE` invites a retry. After a request that may have taken effect, it is therefore used
@@ -102,7 +102,7 @@ def _load_httpx() -> None:
             del sys.modules["click"]
 
 
-def read_entry(key: str, url: str | None, token: str | None) -> "Entry":
+def read_entry(key: str, url: str | None, token: str | None) -> Entry:
     """Return a key's entry. Raises `Failure` if the key doesn't exist or the request fails."""
     with node(url, token) as client:
         entry = client.get(key)

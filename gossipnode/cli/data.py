@@ -1,6 +1,6 @@
 """`gossipnode get`, `set`, `delete` and `list`."""
 
-from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
 _RUN_AGAIN: Final = "Run the same command again to delete any remaining keys."
 
-IfVersion: TypeAlias = Annotated[
+IfVersion = Annotated[
     int | None,
     typer.Option(
         min=0,
@@ -156,7 +156,7 @@ def delete(
             client.delete(key, if_version=if_version, copies=nodes)
 
 
-def _delete_prefix(client: "Client", prefix: str, copies: "Copies | None") -> None:
+def _delete_prefix(client: Client, prefix: str, copies: Copies | None) -> None:
     from gossipnode.client import ClientError, Unconfirmed
     from gossipnode.client.batches import PrefixDeletion
 
@@ -172,14 +172,14 @@ def _delete_prefix(client: "Client", prefix: str, copies: "Copies | None") -> No
     except Unconfirmed:
         print_stderr(f"deleted {keys.counted(deletion.count)}, but too few nodes confirmed it")
         raise
-    except (ClientError, KeyboardInterrupt):
+    except ClientError, KeyboardInterrupt:
         if deletion.count:
             print_stderr(f"Stopped after deleting {keys.counted(deletion.count)}. {_RUN_AGAIN}")
         raise
     print_stderr(f"deleted {keys.counted(deletion.count)}")
 
 
-def _list_deletes(client: "Client", prefix: str) -> None:
+def _list_deletes(client: Client, prefix: str) -> None:
     from gossipnode.client.batches import checked_prefix
 
     count = 0
@@ -211,7 +211,7 @@ def list_entries(
             show(("KEY", "VALUE"), ((entry.key, as_text(entry.value)) for entry in entries))
 
 
-def print_entry(entry: "Entry", *, whole: bool) -> None:
+def print_entry(entry: Entry, *, whole: bool) -> None:
     """Print the value, or the whole entry as JSON."""
     if whole:
         print_line(as_json(described(entry)))
@@ -219,7 +219,7 @@ def print_entry(entry: "Entry", *, whole: bool) -> None:
         print_value(entry.value)
 
 
-def described(entry: "Entry | Change") -> dict[str, Any]:
+def described(entry: Entry | Change) -> dict[str, Any]:
     """Return the entry as a dictionary with the same field names as the HTTP API."""
     payload = {"key": entry.key, "value": entry.value, "version": entry.version}
     return payload if entry.expires_at is None else payload | {"expiresAt": entry.expires_at}

@@ -139,7 +139,7 @@ def _uses_url() -> bool:
     raise Failure(line, ExitCode.USAGE)
 
 
-def _refuse_unused(name: str, given: "Namespace") -> None:
+def _refuse_unused(name: str, given: Namespace) -> None:
     """Raise `Failure` for `--url`, `--token` or `--copies`, which a local command can't use."""
     for option in ("url", "token", "copies"):
         if getattr(given, option, None) is None:
@@ -165,7 +165,7 @@ def _verb(name: str) -> tuple[str, ...]:
     return () if name in BY_URL else DJANGO_COMMANDS[name].words[1:]
 
 
-def _parser(name: str) -> "ArgumentParser":
+def _parser(name: str) -> ArgumentParser:
     """Return the argument parser for this subcommand, with `gossipnode` as the program name."""
     from django.core.management import load_command_class
 
@@ -177,7 +177,7 @@ def _parser(name: str) -> "ArgumentParser":
     return load_command_class("gossip", command).create_parser("gossipnode", "" if verb else name)
 
 
-def _transfer_parser(name: str) -> "ArgumentParser":
+def _transfer_parser(name: str) -> ArgumentParser:
     from django.core.management import CommandParser
 
     from gossip.transfer import options

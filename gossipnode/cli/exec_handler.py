@@ -15,7 +15,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import IO, Final, NamedTuple, TypeAlias, TypeVar
+from typing import IO, Final, NamedTuple
 
 import typer
 
@@ -29,8 +29,7 @@ that the command can finish before Docker kills it.
 POLL_INTERVAL: Final = 0.02
 """Seconds between checks of whether the program has exited."""
 
-Process: TypeAlias = "subprocess.Popen[bytes]"
-T = TypeVar("T")
+type Process = subprocess.Popen[bytes]
 
 
 class Report(NamedTuple):
@@ -47,7 +46,7 @@ class Report(NamedTuple):
     """
 
 
-def follow(items: Iterable[T], handle: Callable[[T], int], *, once: bool) -> None:
+def follow[T](items: Iterable[T], handle: Callable[[T], int], *, once: bool) -> None:
     """Call `handle` for each item.
 
     With `once`, exit after the first item, using the result of `handle` as the exit code.
@@ -58,7 +57,7 @@ def follow(items: Iterable[T], handle: Callable[[T], int], *, once: bool) -> Non
             raise typer.Exit(status)
 
 
-def deliver(report: Report, program: "Program | None") -> int:
+def deliver(report: Report, program: Program | None) -> int:
     """Run the program for the report, or else print the report. Return the exit code."""
     if program is not None:
         return program.run(report)[0]

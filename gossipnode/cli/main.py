@@ -90,7 +90,7 @@ def _parse_and_run(arguments: Sequence[str]) -> int:
     return status or ExitCode.DONE
 
 
-def _usage_error(error: "typer.TyperException") -> str:
+def _usage_error(error: typer.TyperException) -> str:
     """Return Typer's message about an invalid command line, followed by what to do."""
     line = error.format_message().replace("Value error, ", "")
     context, cause = getattr(error, "ctx", None), error.__cause__
@@ -116,7 +116,7 @@ def _usage_error(error: "typer.TyperException") -> str:
     return f"{line} {advice}" if line.endswith((".", "?")) else f"{line}. {advice}"
 
 
-def application() -> "typer.Typer":
+def application() -> typer.Typer:
     """Return the application with all commands."""
     import typer
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Annotated, TypeAlias
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -24,8 +24,8 @@ from gossipnode.cli.values import read_value
 if TYPE_CHECKING:
     from gossipnode.client import Client, Gap, Message
 
-Topic: TypeAlias = Annotated[str, typer.Argument(metavar="TOPIC")]
-To: TypeAlias = Annotated[
+Topic = Annotated[str, typer.Argument(metavar="TOPIC")]
+To = Annotated[
     str | None,
     typer.Option(
         metavar="ID", help="Send only to the member with this ID. The default is all members."
@@ -159,7 +159,7 @@ def listen(
 
 
 def _handle(
-    client: "Client", program: Program | None, message: "Message", *, whole: bool, parse: bool
+    client: Client, program: Program | None, message: Message, *, whole: bool, parse: bool
 ) -> int:
     """Deliver a message, and reply to a query if the program succeeds. Return the exit code."""
     from gossipnode.client import ClientError
@@ -182,7 +182,7 @@ def _handle(
     return ExitCode.DONE
 
 
-def _report_gaps(stream: Iterable["Message | Gap"], *, whole: bool) -> Iterator["Message"]:
+def _report_gaps(stream: Iterable[Message | Gap], *, whole: bool) -> Iterator[Message]:
     """Yield the stream's messages, and print a line wherever messages may have been lost."""
     from gossipnode.client import Gap
 
@@ -195,7 +195,7 @@ def _report_gaps(stream: Iterable["Message | Gap"], *, whole: bool) -> Iterator[
             print_stderr(f"messages from {item.sender or 'any member'} may be missing")
 
 
-def _of_message(message: "Message", *, whole: bool) -> Report:
+def _of_message(message: Message, *, whole: bool) -> Report:
     if whole:
         line = _described(message)
         given = f"{line}\n"
@@ -207,7 +207,7 @@ def _of_message(message: "Message", *, whole: bool) -> Report:
     return Report(message.topic, line, given, variables)
 
 
-def _described(message: "Message") -> str:
+def _described(message: Message) -> str:
     payload = {"from": message.sender, "topic": message.topic, "value": message.value}
     more = {name: text for name, text in (("to", message.to), ("reply", message.reply)) if text}
     return as_json({"event": "message"} | payload | more)

@@ -4,7 +4,7 @@ import os
 import re
 import shlex
 from itertools import islice
-from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
@@ -17,7 +17,7 @@ from gossipnode.cli.output import print_line, print_stderr
 if TYPE_CHECKING:
     from gossipnode.client import Copies
 
-Url: TypeAlias = Annotated[
+Url = Annotated[
     str | None,
     typer.Option(
         envvar="GOSSIP_URL",
@@ -25,7 +25,7 @@ Url: TypeAlias = Annotated[
         " default is http://localhost:3001.",
     ),
 ]
-Token: TypeAlias = Annotated[
+Token = Annotated[
     str | None,
     typer.Option(
         envvar="GOSSIP_TOKEN",
@@ -33,13 +33,13 @@ Token: TypeAlias = Annotated[
         " because other users can see options in `ps`.",
     ),
 ]
-Json: TypeAlias = Annotated[bool, typer.Option("--json", help="Print one JSON object per line.")]
+Json = Annotated[bool, typer.Option("--json", help="Print one JSON object per line.")]
 COPIES: Final = (
     "Wait until this many nodes have stored the write. With `all`, the command fails if a node is"
     " suspected or lost, although the other nodes store the write."
 )
-CopiesText: TypeAlias = Annotated[str | None, typer.Option(metavar="NUMBER|all", help=COPIES)]
-Value: TypeAlias = Annotated[
+CopiesText = Annotated[str | None, typer.Option(metavar="NUMBER|all", help=COPIES)]
+Value = Annotated[
     str | None,
     typer.Argument(
         metavar="VALUE",
@@ -47,10 +47,10 @@ Value: TypeAlias = Annotated[
         " that starts with a dash.",
     ),
 ]
-Parse: TypeAlias = Annotated[
+Parse = Annotated[
     bool, typer.Option("--parse", help="Parse VALUE as JSON, such as false, 10 or [1, 2].")
 ]
-String: TypeAlias = Annotated[
+String = Annotated[
     bool,
     typer.Option("--string", help="Use VALUE as a string, even if it looks like JSON or is empty."),
 ]
@@ -80,7 +80,7 @@ def complete_key(ctx: typer.Context, incomplete: str) -> list[str]:
         return []
 
 
-Key: TypeAlias = Annotated[str, typer.Argument(metavar="KEY", autocompletion=complete_key)]
+Key = Annotated[str, typer.Argument(metavar="KEY", autocompletion=complete_key)]
 
 
 def prefix_argument(description: str) -> Any:
@@ -95,7 +95,7 @@ def _check_prefix(ctx: typer.Context, prefix: str) -> str:
     return prefix
 
 
-def parsed_copies(given: str | None) -> "Copies | None":
+def parsed_copies(given: str | None) -> Copies | None:
     """Parse `--copies` as a positive number or `all`. Raises `Failure` if it is invalid."""
     if given is None:
         return None

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from gossip.utils.escaping import for_stream, in_line, visible
 from gossipnode.cli.exit_codes import ExitCode, Failure
@@ -37,7 +37,6 @@ a table that doesn't fit is printed with each cell on its own line.
 GAP: Final = 2
 """Spaces between two columns."""
 
-T = TypeVar("T")
 Row = tuple[str, ...]
 
 
@@ -143,7 +142,7 @@ def waiting(text: str) -> Iterator[Callable[[str], None]]:
         yield lambda text: progress.update(task, description=in_line(text))
 
 
-def counted(items: Iterable[T], text: str) -> Iterator[T]:
+def counted[T](items: Iterable[T], text: str) -> Iterator[T]:
     """Yield the items. If stdout is redirected and stderr is a terminal, show a running count."""
     left = iter(items)
     if sys.stdout.isatty():
@@ -203,7 +202,7 @@ def _draw(headings: Row, rows: list[Row]) -> None:
         _print_records(headings, rows)
 
 
-def _table(headings: Row, rows: list[Row], widths: list[int]) -> "Table":
+def _table(headings: Row, rows: list[Row], widths: list[int]) -> Table:
     from rich.table import Table
     from rich.text import Text
 

@@ -81,5 +81,5 @@ def _is_other_json(text: str) -> bool:
     try:
         # Parse integers as floats, because `int()` rejects very long numbers.
         return not isinstance(json.loads(text, parse_int=float), str)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False

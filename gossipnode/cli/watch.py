@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from hashlib import sha256
 from operator import attrgetter
-from typing import TYPE_CHECKING, Annotated, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
@@ -35,10 +35,8 @@ doubles with each consecutive failure, up to `MAX_DELAY`.
 """
 MAX_DELAY: Final = 60.0
 
-T = TypeVar("T")
 
-
-class Debouncer(Generic[T]):
+class Debouncer[T]:
     """Groups items that arrive close together into a list, which is called a burst.
 
     A burst has only the last item for each subject, such as a key, in order of arrival.
@@ -284,13 +282,13 @@ def wait(
 
 
 def _changed_values(
-    client: "Client",
+    client: Client,
     prefix: str,
     *,
     current: bool,
     exact: bool,
     on_synced: Callable[[], object] | None,
-) -> Iterator["Change"]:
+) -> Iterator[Change]:
     """Watch like `client.watch`, but skip writes that don't change the key's value."""
     digests: dict[str, bytes] = {}
     is_reporting = current
@@ -310,7 +308,7 @@ def _changed_values(
             yield change
 
 
-def _of_change(change: "Change", *, whole: bool) -> Report:
+def _of_change(change: Change, *, whole: bool) -> Report:
     event = "deleted" if change.deleted else "set"
     if whole:
         payload = described(change)
@@ -324,7 +322,7 @@ def _of_change(change: "Change", *, whole: bool) -> Report:
     return Report(change.key, line, given, {"EVENT": event, "KEY": change.key, "VERSION": version})
 
 
-def _of_member(member: "Member", *, whole: bool) -> Report:
+def _of_member(member: Member, *, whole: bool) -> Report:
     payload = {
         "event": member.status,
         "nodeId": member.node_id,

@@ -4,7 +4,7 @@ import os
 import re
 import ssl
 from collections.abc import Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import httpx
 
@@ -26,10 +26,10 @@ _API_PATH: Final = re.compile(
 )
 """Matches a path of the HTTP API at the end of a URL's path."""
 
-C = TypeVar("C", httpx.Client, httpx.AsyncClient)
 
-
-def clients(kind: type[C], nodes: Sequence[dict[str, Any]]) -> list[C]:
+def clients[C: (httpx.Client, httpx.AsyncClient)](
+    kind: type[C], nodes: Sequence[dict[str, Any]]
+) -> list[C]:
     """Create an httpx client for each node, from the result of `options()`.
 
     Raises `BadRequest` if the proxy settings can't be used.

@@ -8,14 +8,12 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from datetime import timedelta
 from enum import Enum
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from gossipnode.client.errors import BadRequest
 
 MAX_TIMEOUT: Final = 2_000_000.0
 """The longest timeout that sockets support on every platform, in seconds. It is about 23 days."""
-
-T = TypeVar("T")
 
 
 def checked_text(name: str, given: Any) -> str:
@@ -41,7 +39,7 @@ def tag_filters(tag: Any) -> list[str]:
     return [checked_text("tag", each) for each in given]
 
 
-def json_number(name: str, given: T) -> T:
+def json_number[T](name: str, given: T) -> T:
     """Return an optional number for a request body, or raise `BadRequest` for another type."""
     if not isinstance(given, int | float | None):
         version = "an integer, such as entry.version"

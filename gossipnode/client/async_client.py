@@ -3,7 +3,7 @@
 import os
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
 from contextlib import aclosing
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import httpx
 
@@ -32,9 +32,6 @@ from gossipnode.client.sse import AsyncStream
 from gossipnode.client.transport_errors import to_client_error
 from gossipnode.client.watch import Watcher, check_stream
 from gossipnode.client.watch_targets import KeysTarget, MembersTarget
-from gossipnode.client.wrong_with import WrongWith
-
-T = TypeVar("T")
 
 
 class AsyncClient(BaseClient[AsyncConnections]):
@@ -167,7 +164,7 @@ class AsyncClient(BaseClient[AsyncConnections]):
         """
         return GuardedIterator(self._entries(prefix))
 
-    async def _entries(self, prefix: str) -> AsyncGenerator[Entry, None]:
+    async def _entries(self, prefix: str) -> AsyncGenerator[Entry]:
         call: endpoints.Call[endpoints.KeyPage] | None = endpoints.page(prefix)
         while call is not None:
             page = await self._call(call)
@@ -261,7 +258,7 @@ class AsyncClient(BaseClient[AsyncConnections]):
         """
         return GuardedIterator(self._export(prefix, partial=partial))
 
-    async def _export(self, prefix: str, *, partial: bool) -> AsyncGenerator[bytes, None]:
+    async def _export(self, prefix: str, *, partial: bool) -> AsyncGenerator[bytes]:
         export = batches.Export(prefix, partial=partial)
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=True)
         await self._probe(attempts.probes())
@@ -469,7 +466,7 @@ class AsyncClient(BaseClient[AsyncConnections]):
         current: bool = False,
         exact: bool = False,
         on_synced: Callable[[], object] | None = None,
-    ) -> AsyncGenerator[Change, None]:
+    ) -> AsyncGenerator[Change]:
         """Iterate over the changes to keys that start with a prefix.
 
         This is the async version of `Client.watch`, which describes the details.
@@ -495,7 +492,7 @@ class AsyncClient(BaseClient[AsyncConnections]):
 
     def watch_members(
         self, *, current: bool = False, on_synced: Callable[[], object] | None = None
-    ) -> AsyncGenerator[Member, None]:
+    ) -> AsyncGenerator[Member]:
         """Iterate over the members that join the cluster or change their status or tags.
 
         This is the async version of `Client.watch_members`, which describes the details.
@@ -567,18 +564,13 @@ class AsyncClient(BaseClient[AsyncConnections]):
         """
         await self._connections.get().close()
 
-    __enter__ = WrongWith(
-        "AsyncClient can't be used in a plain `with` statement. Use `async with AsyncClient()`, or"
-        " use Client in synchronous code."
-    )
-
     async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
-    async def _call(self, call: endpoints.Call[T], attempts: Attempts | None = None) -> T:
+    async def _call[T](self, call: endpoints.Call[T], attempts: Attempts | None = None) -> T:
         attempts = attempts or Attempts.of(call, self._nodes, self._retries, self._timeout)
         await self._probe(attempts.probes())
         connections, caught_up = self._connections.get(), None
@@ -623,7 +615,7 @@ class AsyncClient(BaseClient[AsyncConnections]):
         node: int,
         request: dict[str, Any],
         check: Callable[[httpx.Response], None],
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yield `b""` once the node has accepted the request, and then the response's chunks.
 
         `check` raises an exception if the response isn't the expected one. In a forked child, the
@@ -650,7 +642,7 @@ class AsyncClient(BaseClient[AsyncConnections]):
             else:
                 INHERITED.append(parts)
 
-    async def _read_messages(self, reader: MessageReader[T]) -> AsyncGenerator[T | None, None]:
+    async def _read_messages[T](self, reader: MessageReader[T]) -> AsyncGenerator[T | None]:
         while True:
             failure: Exception | None = None
             try:
@@ -671,7 +663,7 @@ class AsyncClient(BaseClient[AsyncConnections]):
                 self._connections.get().check_open()
             await self._connections.get().sleep(reader.retry_delay(failure))
 
-    async def _read_changes(self, watcher: Watcher[T]) -> AsyncGenerator[T, None]:
+    async def _read_changes[T](self, watcher: Watcher[T]) -> AsyncGenerator[T]:
         while True:
             failure: Exception | None = None
             try:
@@ -694,9 +686,9 @@ class AsyncClient(BaseClient[AsyncConnections]):
             self._connections.get().check_open()
             await self._connections.get().sleep(watcher.retry_delay(failure))
 
-    async def _until_closed(
-        self, items: AsyncGenerator[T, None], *, must_open: bool = False
-    ) -> AsyncGenerator[T, None]:
+    async def _until_closed[T](
+        self, items: AsyncGenerator[T], *, must_open: bool = False
+    ) -> AsyncGenerator[T]:
         """Yield the items of a stream, and end without an error when the client is closed.
 
         With `must_open`, closing the client before the first item raises `BadRequest` instead.

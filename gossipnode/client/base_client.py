@@ -3,7 +3,7 @@
 import ssl
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from gossipnode.client.address import options
 from gossipnode.client.arguments import checked_retries, checked_timeout
@@ -14,11 +14,8 @@ from gossipnode.client.retry import RETRIES, TIMEOUT
 from gossipnode.client.watch import Watcher
 from gossipnode.client.watch_targets import WatchTarget
 
-C = TypeVar("C", bound=Connections | AsyncConnections)
-T = TypeVar("T")
 
-
-class BaseClient(Generic[C]):
+class BaseClient[C: Connections | AsyncConnections]:
     """The parts of a client that do no I/O. `Client` describes the arguments."""
 
     _connections_class: Callable[[Sequence[dict[str, Any]]], C]
@@ -47,7 +44,7 @@ class BaseClient(Generic[C]):
             prefix, self._urls, self._retries, self._timeout, startup_timeout=self._startup_timeout
         )
 
-    def _watcher(self, target: WatchTarget[T], **more: Any) -> Watcher[T]:
+    def _watcher[T](self, target: WatchTarget[T], **more: Any) -> Watcher[T]:
         self._connections.get().check_open()
         return Watcher(
             target,

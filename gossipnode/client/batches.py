@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import httpx
 
@@ -36,10 +36,8 @@ MAX_BATCH_BYTES: Final = 1_048_576
 """The maximum size of a batch's request body, in bytes."""
 _MAX_ITEM_BYTES: Final = MAX_BATCH_BYTES - len(b'{"entries":[],"copies":999999999}')
 
-Item = TypeVar("Item", Write, bytes)
 
-
-def in_batches(items: Iterable[Item]) -> Iterator[list[Item]]:
+def in_batches[Item: (Write, bytes)](items: Iterable[Item]) -> Iterator[list[Item]]:
     """Split writes or export lines into lists that each fit in one request.
 
     The order is preserved. A batch can't contain the same key twice, so a second `Write` for a key

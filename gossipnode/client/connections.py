@@ -138,7 +138,7 @@ class _Pool:
     """The part of an `AsyncClient` that belongs to one event loop."""
 
     def __init__(
-        self, nodes: Sequence[dict[str, Any]], pools: "dict[asyncio.AbstractEventLoop, _Pool]"
+        self, nodes: Sequence[dict[str, Any]], pools: dict[asyncio.AbstractEventLoop, _Pool]
     ) -> None:
         import asyncio
 
@@ -148,7 +148,7 @@ class _Pool:
         self.lifetime = self._close_with_loop(pools)
         self._closing: asyncio.Task[None] | None = None
 
-    def close(self) -> "asyncio.Task[None]":
+    def close(self) -> asyncio.Task[None]:
         """Interrupt the scopes, and return the task that closes the connections."""
         import asyncio
 
@@ -164,8 +164,8 @@ class _Pool:
             await http.aclose()
 
     async def _close_with_loop(
-        self, pools: "dict[asyncio.AbstractEventLoop, _Pool]"
-    ) -> AsyncGenerator[None, None]:
+        self, pools: dict[asyncio.AbstractEventLoop, _Pool]
+    ) -> AsyncGenerator[None]:
         """Add this pool to `pools`, and remove and close it when its event loop shuts down.
 
         asyncio has no callback for the end of a loop. However, `asyncio.run()` closes all
@@ -211,7 +211,7 @@ class AsyncConnections(_Closable):
             _trace_async_request(built, self.check_open, lambda: pool.scopes.discard(scope))
             return await pool.clients[node].send(built, stream=stream)
 
-    async def semaphore(self) -> "asyncio.Semaphore":
+    async def semaphore(self) -> asyncio.Semaphore:
         """Return the semaphore that limits the concurrent requests in the running event loop."""
         return (await self._pool()).semaphore
 
@@ -224,7 +224,7 @@ class AsyncConnections(_Closable):
             await asyncio.sleep(seconds)
 
     @asynccontextmanager
-    async def interruptible(self) -> AsyncIterator["asyncio.Timeout"]:
+    async def interruptible(self) -> AsyncIterator[asyncio.Timeout]:
         """Cancel the block, and raise `BadRequest`, when the client is closed."""
         import asyncio
 
@@ -273,7 +273,7 @@ class AsyncConnections(_Closable):
         return self._pools[loop]
 
 
-def _close_soon(pools: "dict[asyncio.AbstractEventLoop, _Pool]", pid: int) -> None:
+def _close_soon(pools: dict[asyncio.AbstractEventLoop, _Pool], pid: int) -> None:
     """Ask each pool's event loop to close that pool, if this is the process that owns them."""
     if os.getpid() == pid:
         for loop, pool in pools.copy().items():

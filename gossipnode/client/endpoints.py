@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from decimal import Decimal
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
 import httpx
@@ -28,11 +28,9 @@ PAGE: Final = 500
 FIRST: Final = 0
 """The index of the node at the first URL."""
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True, slots=True)
-class Call(Generic[T]):
+class Call[T]:
     """A request, and the parser of its response."""
 
     read: Callable[[httpx.Response], T]
@@ -104,7 +102,7 @@ class KeyPage(NamedTuple):
     """One page of a listing, sorted by key and including tombstones."""
 
     changes: tuple[Change, ...]
-    next: "Call[KeyPage] | None"
+    next: Call[KeyPage] | None
     """The call for the next page; None on the last."""
     stale: str = ""
     """The `Gossip-Stale` header, which gives the reason why keys may be missing."""

@@ -4,9 +4,9 @@ The `retry` module decides which requests are retried after `Unreachable` and `U
 which node.
 """
 
-from typing import Literal, TypeAlias, TypeVar
+from typing import Literal
 
-Effect: TypeAlias = Literal["none", "applied", "unknown"]
+Effect = Literal["none", "applied", "unknown"]
 """Whether a failed call changed anything, for example by storing a write."""
 
 
@@ -182,10 +182,7 @@ class WaitTimeout(ClientError):
     """The key that `wait` was waiting for didn't appear or change within the time limit."""
 
 
-E = TypeVar("E", bound=ClientError)
-
-
-def with_hint(error: E, hint: str | None) -> E:
+def with_hint[E: ClientError](error: E, hint: str | None) -> E:
     """Set the error's `hint`, add it as a note so that tracebacks show it, and return the error."""
     if hint:
         error.hint = hint

@@ -17,7 +17,7 @@ import os
 import time
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import httpx
 
@@ -48,7 +48,6 @@ REPLICATION_DELAY: Final = 1.0
 the first URL. This gives the write time to replicate to that URL's node.
 """
 
-T = TypeVar("T")
 
 INHERITED: Final[list[object]] = []
 """Responses that the parent process was reading when it forked. The child keeps them here so that
@@ -152,7 +151,7 @@ class NodeSelector:
         """Whether the node's last usable response or heartbeat had a `Gossip-Stale` value."""
         return bool(self._health[node].mark)
 
-    def probes(self, node: int, *, listing: bool = False) -> Iterator["Probe"]:
+    def probes(self, node: int, *, listing: bool = False) -> Iterator[Probe]:
         """Yield health checks for the nodes that the client could switch to from `node`.
 
         Send each one before requesting the next. `better()` uses the results.
@@ -167,7 +166,7 @@ class NodeSelector:
             if self.better(node, listing=listing) != node:
                 return
 
-    def stream_probes(self, node: int) -> Iterator["Probe"]:
+    def stream_probes(self, node: int) -> Iterator[Probe]:
         """Yield the probes that are due during a stream.
 
         A busy stream has no heartbeats, so the stream's own node may need a probe too.
@@ -200,7 +199,7 @@ class NodeSelector:
         if current.is_stale() or is_overdue or now - self._written_at >= REPLICATION_DELAY:
             self._preferred = self.better(self._preferred)
 
-    def _probe(self, node: int) -> "Probe":
+    def _probe(self, node: int) -> Probe:
         # Postpone the next probe now, so that other threads and tasks don't send a duplicate.
         self._health[node].next_probe = self.clock() + PROBE_INTERVAL
         return Probe(self, node)
@@ -234,7 +233,7 @@ class Probe:
             self.nodes.note_failure(self.node, is_silent=is_silent)
 
 
-class PerProcess(Generic[T]):
+class PerProcess[T]:
     """Holds one instance per process of an object that contains sockets or locks.
 
     A forked child keeps a reference to the parent's instance, but never uses it. There is no lock,

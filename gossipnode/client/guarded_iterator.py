@@ -2,14 +2,12 @@
 
 from collections.abc import AsyncGenerator
 from types import AsyncGeneratorType
-from typing import Any, TypeVar
+from typing import Any
 
 from gossipnode.client.errors import BadRequest
 
-T = TypeVar("T")
 
-
-class GuardedIterator(AsyncGenerator[T, None]):
+class GuardedIterator[T](AsyncGenerator[T]):
     """Wraps an async generator, and raises `BadRequest` if it is read after a cancelled read.
 
     A cancellation finishes a generator. Without this wrapper, the next read would end the caller's
@@ -19,7 +17,7 @@ class GuardedIterator(AsyncGenerator[T, None]):
     it. httpx relies on that check to refuse to send a consumed body again.
     """
 
-    def __init__(self, items: AsyncGenerator[T, None]) -> None:
+    def __init__(self, items: AsyncGenerator[T]) -> None:
         self._items, self._was_cancelled = items, False
 
     @property  # type: ignore[misc] # The property is read-only.

@@ -19,7 +19,7 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import httpx
 
@@ -54,12 +54,11 @@ equals a node's member limit. A sender that restarts counts as a new sender.
 """
 _CLOSED: Final = "The node closed the stream."
 
-T_co = TypeVar("T_co", covariant=True)
 
 _log = logging.getLogger("gossipnode.client")
 
 
-class MessageReader(ABC, Generic[T_co]):
+class MessageReader[T_co](ABC):
     """Parses a stream of messages, and decides when and where to reconnect."""
 
     ends_on_close = True

@@ -3,11 +3,11 @@
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime
-from typing import Any, Final, Literal, Self, TypeAlias
+from typing import Any, Final, Literal, Self
 
 from gossipnode.client.errors import BadRequest
 
-Copies: TypeAlias = int | Literal["all"]
+Copies = int | Literal["all"]
 """How many nodes must store a write, including the node that handles it. `"all"` means every node
 that hasn't left the cluster, including suspected and lost ones.
 """
@@ -63,7 +63,7 @@ class AtVersion:
     version: int
 
 
-Condition: TypeAlias = Absent | AtVersion
+Condition = Absent | AtVersion
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,7 @@ import codecs
 import json
 from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
 from contextlib import contextmanager
-from typing import Any, Final, NamedTuple, Self, TypeVar, cast
+from typing import Any, Final, NamedTuple, Self, cast
 
 from gossipnode.client.errors import UnexpectedAnswer
 from gossipnode.client.guarded_iterator import GuardedIterator
@@ -22,8 +22,6 @@ _HEARTBEATS: Final = frozenset({b"", b"worker", b"provisional", b"behind", b"min
 nothing about the node.
 """
 _CHECK_URL: Final = "Check that the URL belongs to a node, and that no proxy changes its responses."
-
-T = TypeVar("T")
 
 
 class ServerSentEvent(NamedTuple):
@@ -108,7 +106,7 @@ class EventReader:
             ) from error
 
 
-class Stream(Iterator[T]):
+class Stream[T](Iterator[T]):
     """An iterator over messages, returned by `Client.listen` and `Client.ask`.
 
     Each step blocks until the next item arrives. Use the stream in a `with` block, so that its
@@ -118,11 +116,11 @@ class Stream(Iterator[T]):
     close the client.
     """
 
-    def __init__(self, items: Generator[T | None, None, None]) -> None:
+    def __init__(self, items: Generator[T | None]) -> None:
         self._items = items
 
     @classmethod
-    def open(cls, items: Generator[T | None, None, None]) -> Self:
+    def open(cls, items: Generator[T | None]) -> Self:
         """Wait until a generator has connected, and wrap it in a stream.
 
         The generator signals that it has connected by yielding `None` once.
@@ -146,7 +144,7 @@ class Stream(Iterator[T]):
         self.close()
 
 
-class AsyncStream(AsyncIterator[T]):
+class AsyncStream[T](AsyncIterator[T]):
     """An async iterator over messages, returned by `AsyncClient.listen` and `AsyncClient.ask`.
 
     Read it with `async for`, inside an `async with` block so that its connection is closed
@@ -154,11 +152,11 @@ class AsyncStream(AsyncIterator[T]):
     stream ends, and reading it again raises `BadRequest`.
     """
 
-    def __init__(self, items: AsyncGenerator[T | None, None]) -> None:
+    def __init__(self, items: AsyncGenerator[T | None]) -> None:
         self._items = GuardedIterator(items)
 
     @classmethod
-    async def open(cls, items: AsyncGenerator[T | None, None]) -> Self:
+    async def open(cls, items: AsyncGenerator[T | None]) -> Self:
         """Wait until a generator has connected, and wrap it in a stream.
 
         The generator signals that it has connected by yielding `None` once.

@@ -3,7 +3,7 @@
 import os
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import httpx
 
@@ -31,9 +31,6 @@ from gossipnode.client.sse import Stream
 from gossipnode.client.transport_errors import to_client_error
 from gossipnode.client.watch import Watcher, check_stream
 from gossipnode.client.watch_targets import KeysTarget, MembersTarget
-from gossipnode.client.wrong_with import WrongWith
-
-T = TypeVar("T")
 
 
 class Client(BaseClient[Connections]):
@@ -898,7 +895,7 @@ class Client(BaseClient[Connections]):
         current: bool = False,
         exact: bool = False,
         on_synced: Callable[[], object] | None = None,
-    ) -> Generator[Change, None, None]:
+    ) -> Generator[Change]:
         """Iterate over the changes to keys that start with a prefix.
 
         The watch connects when you start iterating, and continues until you leave the loop or close
@@ -950,7 +947,7 @@ class Client(BaseClient[Connections]):
 
     def watch_members(
         self, *, current: bool = False, on_synced: Callable[[], object] | None = None
-    ) -> Generator[Member, None, None]:
+    ) -> Generator[Member]:
         """Iterate over the members that join the cluster or change their status or tags.
 
         The watch connects when you start iterating, and continues until you leave the loop or close
@@ -1054,18 +1051,13 @@ class Client(BaseClient[Connections]):
         """
         self._connections.get().close()
 
-    __aenter__ = WrongWith(
-        "Client can't be used in an `async with` statement. Use AsyncClient in async code, or use"
-        " a plain `with Client()`."
-    )
-
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _call(self, call: endpoints.Call[T], attempts: Attempts | None = None) -> T:
+    def _call[T](self, call: endpoints.Call[T], attempts: Attempts | None = None) -> T:
         attempts = attempts or Attempts.of(call, self._nodes, self._retries, self._timeout)
         self._probe(attempts.probes())
         connections, caught_up = self._connections.get(), None
@@ -1105,7 +1097,7 @@ class Client(BaseClient[Connections]):
         node: int,
         request: dict[str, Any],
         check: Callable[[httpx.Response], None],
-    ) -> Generator[bytes, None, None]:
+    ) -> Generator[bytes]:
         """Yield `b""` once the node has accepted the request, and then the response's chunks.
 
         `check` raises an exception if the response isn't the expected one. In a forked child, the
@@ -1132,7 +1124,7 @@ class Client(BaseClient[Connections]):
             else:
                 INHERITED.append(parts)
 
-    def _read_messages(self, reader: MessageReader[T]) -> Generator[T | None, None, None]:
+    def _read_messages[T](self, reader: MessageReader[T]) -> Generator[T | None]:
         while True:
             failure: Exception | None = None
             try:
@@ -1152,7 +1144,7 @@ class Client(BaseClient[Connections]):
                 self._connections.get().check_open()
             self._connections.get().sleep(reader.retry_delay(failure))
 
-    def _read_changes(self, watcher: Watcher[T]) -> Generator[T, None, None]:
+    def _read_changes[T](self, watcher: Watcher[T]) -> Generator[T]:
         while True:
             failure: Exception | None = None
             try:
@@ -1171,9 +1163,7 @@ class Client(BaseClient[Connections]):
             self._connections.get().check_open()
             self._connections.get().sleep(watcher.retry_delay(failure))
 
-    def _until_closed(
-        self, items: Generator[T, None, None], *, must_open: bool = False
-    ) -> Generator[T, None, None]:
+    def _until_closed[T](self, items: Generator[T], *, must_open: bool = False) -> Generator[T]:
         """Yield the items of a stream, and end without an error when the client is closed.
 
         With `must_open`, closing the client before the first item raises `BadRequest` instead.

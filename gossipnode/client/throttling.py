@@ -41,7 +41,7 @@ def parse_retry_after(response: httpx.Response) -> float:
 def _parse_date(text: str) -> datetime | None:
     try:
         parsed = parsedate_to_datetime(text)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     return parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)
 

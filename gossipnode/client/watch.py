@@ -22,7 +22,7 @@ import logging
 import math
 from collections import deque
 from collections.abc import Callable, Iterator
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import httpx
 
@@ -73,7 +73,6 @@ DEADLINE_SLACK: Final = 0.5
 limit of `Client.wait`. It is also the shortest timeout for these requests.
 """
 
-T = TypeVar("T")
 
 _log = logging.getLogger("gossipnode.client")
 
@@ -111,7 +110,7 @@ class BacklogEstimator:
             self._empty_at, self._waited = now, 0.0
 
 
-class Watcher(Generic[T]):
+class Watcher[T]:
     """Watches keys or members on one node at a time, and decides when to switch nodes."""
 
     def __init__(

@@ -30,7 +30,7 @@ from abc import ABC, abstractmethod
 from collections import OrderedDict
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import replace
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from gossipnode.client.arguments import checked_text
 from gossipnode.client.endpoints import (
@@ -56,7 +56,6 @@ _MEMBER_EVENTS: Final = (
     "peer_joined,peer_suspected,peer_refuted,peer_left,peer_removed,peer_updated"
 )
 
-T = TypeVar("T")
 
 _log = logging.getLogger("gossipnode.client")
 
@@ -248,7 +247,7 @@ class SeenVersions:
             keys.pop(key, None)
 
 
-class WatchTarget(ABC, Generic[T]):
+class WatchTarget[T](ABC):
     """Decides what to report from a node's events and from listings of its current data."""
 
     def __init__(

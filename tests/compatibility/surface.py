@@ -22,7 +22,7 @@ from enum import EnumType
 from importlib import import_module
 from pathlib import Path
 from pkgutil import resolve_name
-from typing import Any, TypeAlias
+from typing import Any
 
 import django
 import typer
@@ -35,9 +35,9 @@ from gossip.utils.http_errors import EFFECTS, Effect
 from gossipnode.cli.main import application
 from tests.support.docs.manual import MAKEFILES, code_blocks, text_of
 
-Parts: TypeAlias = dict[str, str | None]
-Surface: TypeAlias = dict[str, Parts]
-Names: TypeAlias = Iterator[tuple[str, Parts]]
+type Parts = dict[str, str | None]
+type Surface = dict[str, Parts]
+type Names = Iterator[tuple[str, Parts]]
 
 ROOT = Path(__file__).parents[2]
 RELEASED = ROOT / "tests/compatibility/vectors/surface.json"

@@ -1,22 +1,11 @@
 """Checks that the CI workflow and the pre-commit hooks agree with the rest of the project."""
 
-from itertools import product
-
 import pytest
 import yaml
 
-from tests.repository.declared_versions import PYTHONS, pinned, supported
+from tests.repository.declared_versions import PYTHONS, pinned
 from tests.simulation import prove_new_seeds
 from tests.support.proofs.git_revision import ROOT
-
-
-def test_ci_matrix_covers_every_version_in_classifiers() -> None:
-    workflow = yaml.safe_load((ROOT / ".github/workflows/ci.yml").read_text())
-    matrix = workflow["jobs"]["versions"]["strategy"]["matrix"]
-    excluded = {(cell["python"], cell["django"]) for cell in matrix["exclude"]}
-    cells = set(product(matrix["python"], matrix["django"])) - excluded
-    assert {python for python, _ in cells} == set(PYTHONS)
-    assert {django for _, django in cells} == set(supported("Framework :: Django"))
 
 
 def test_pre_commit_uses_same_ruff_version_as_make_check() -> None:

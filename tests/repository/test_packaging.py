@@ -19,10 +19,9 @@ def test_pinned_constraints_satisfy_requirements(python: str) -> None:
     assert unmet == [], "run `make constraints`"
 
 
-@pytest.mark.parametrize("end", [0, -1], ids=["oldest", "newest"])
-def test_constraints_pair_oldest_python_with_oldest_django_and_newest_with_newest(end: int) -> None:
-    django = supported("Framework :: Django")[end]
-    assert pinned(PYTHONS[end])["django"].startswith(f"{django}.")
+def test_constraints_pin_newest_supported_django() -> None:
+    django = supported("Framework :: Django")[-1]
+    assert pinned(PYTHONS[-1])["django"].startswith(f"{django}.")
 
 
 @pytest.mark.parametrize("package", ["gossip", "gossipnode"])

@@ -54,7 +54,7 @@ class Processor:
         self._ready: deque[BusyProcess] = deque()
         self._running = False
 
-    def wake(self, process: "BusyProcess") -> None:
+    def wake(self, process: BusyProcess) -> None:
         self._ready.append(process)
         if not self._running:
             self._running = True

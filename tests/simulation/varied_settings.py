@@ -16,7 +16,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from random import Random
-from typing import Any, TypeAlias
+from typing import Any
 
 from msgspec.structs import asdict, replace
 
@@ -27,8 +27,8 @@ from gossip.sim.cluster import Cluster
 from gossip.sim.judge.agreement import Configured
 from gossip.sim.scenario import Operation
 
-Variables: TypeAlias = dict[str, str]
-Choices: TypeAlias = Mapping[str, Sequence[int]]
+type Variables = dict[str, str]
+type Choices = Mapping[str, Sequence[int]]
 
 PROFILES = ("default", "specification", "random", "mixed", "extreme")
 SPECIFICATION: Variables = {

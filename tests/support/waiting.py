@@ -6,9 +6,6 @@ import textwrap
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TypeVar
-
-T = TypeVar("T")
 
 DEADLINE = 120.0
 """Seconds to wait for anything that must happen.
@@ -24,7 +21,7 @@ setting, prefer to make it longer than `DEADLINE`.
 _SHORTEST, _LONGEST = 0.02, 0.1
 
 
-def eventually(
+def eventually[T](
     condition: Callable[[], T], *, within: float = DEADLINE, pause: float | None = None
 ) -> T:
     """Call `condition` repeatedly until it returns a true value, and return that value.
@@ -74,5 +71,5 @@ def expired(awaited: str, seconds: float) -> AssertionError:
 def _describe(condition: Callable[[], object]) -> str:
     try:
         return f"this condition:\n{textwrap.dedent(inspect.getsource(condition))}"
-    except (OSError, TypeError):
+    except OSError, TypeError:
         return repr(condition)

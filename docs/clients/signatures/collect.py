@@ -29,7 +29,7 @@ with Client() as node:
             try:
                 key = Ed25519PublicKey.from_public_bytes(bytes.fromhex(keys[reply.sender]))
                 key.verify(bytes.fromhex(reply.value), text.encode())
-            except (InvalidSignature, KeyError, TypeError, ValueError):
+            except InvalidSignature, KeyError, TypeError, ValueError:
                 print("ignoring", reply.sender, file=sys.stderr)
                 continue
             signatures[key.public_bytes_raw()] = (reply.sender, reply.value)

@@ -17,7 +17,7 @@ class Prices(AsyncWebsocketConsumer):
         """Join the group before reading the prices, so that no change is missed."""
         try:
             group = await layer.entries_group()
-        except (services.NoEngine, services.Unavailable):
+        except services.NoEngine, services.Unavailable:
             await self.close()  # the page tries again
             return
         self.groups = [group]  # Channels leaves these when the socket closes

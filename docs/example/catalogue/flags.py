@@ -12,7 +12,7 @@ def is_on(name):
     key = PREFIX + name
     try:
         on = services.get_value(key) is True
-    except (services.NoEngine, services.Unavailable):
+    except services.NoEngine, services.Unavailable:
         return cache.get(key, False)
     cache.set(key, on, None)
     return on

@@ -1,7 +1,7 @@
 """The base class of the API's views."""
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
-from typing import Any, ClassVar, Final, TypeAlias
+from typing import Any, ClassVar, Final
 
 from django.core.handlers.asgi import ASGIRequest
 from django.db import connections
@@ -18,7 +18,7 @@ from gossip.api.exceptions import EXPECTED, exception_handler
 from gossip.api.responses import STALE, FirstRenderer, JSONRenderer, empty
 from gossip.services.cluster import mark
 
-Handler: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]
+type Handler = Callable[..., Awaitable[HttpResponseBase]]
 
 MAX_FRESH_AGE: Final = 2.0
 """The threshold in seconds for the `Age` header.

@@ -148,7 +148,9 @@ class BatchView(NodeView):
         for write in writes:
             require_right(request, "write", write.key)
         written = await abatch_counted(writes, copies)
-        return acknowledged(written, results=list(map(_result, writes, written.result)))
+        return acknowledged(
+            written, results=list(map(_result, writes, written.result, strict=True))
+        )
 
 
 class StateView(NodeView):

@@ -165,7 +165,7 @@ class Handshake(msgspec.Struct, kw_only=True):
         except ValueError:
             return None
 
-    def finished(self) -> "Handshake":
+    def finished(self) -> Handshake:
         """Return a copy without secrets, with only the fields needed to authenticate again."""
         return Handshake(
             dialer=self.dialer,

@@ -154,7 +154,7 @@ def is_signed(text: bytes, signature: bytes, node_key: str) -> bool:
     """Whether the owner of this node key signed this text."""
     try:
         Ed25519PublicKey.from_public_bytes(bytes.fromhex(node_key)).verify(signature, text)
-    except (ValueError, InvalidSignature):
+    except ValueError, InvalidSignature:
         return False
     return True
 

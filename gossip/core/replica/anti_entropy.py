@@ -26,7 +26,7 @@ the measured throughput. A page that arrives after its timeout is still merged.
 """
 
 from collections.abc import Callable, Generator, Iterator
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 from msgspec import Raw
@@ -90,8 +90,8 @@ _NO_ELEMENTS = pack([0], RANGE), pack([end_of(0)])
 The peer ignores them, but release 0.13.0 rejects a request without `ranges`.
 """
 
-Request: TypeAlias = SketchRequest | PageRequest
-PullCallback: TypeAlias = Callable[[bool], None]
+type Request = SketchRequest | PageRequest
+type PullCallback = Callable[[bool], None]
 """Called when a pull ends. The argument is True if the peer sent everything that we requested."""
 
 
@@ -267,7 +267,7 @@ class AntiEntropy:
         far_behind = theirs.n >= max(COPIED_FROM, _NEARLY_ALL * len(self._state))
         return self._copied is not None and (far_behind or bool(self._copied))
 
-    def _copy(self, link: Link, ends: float) -> Generator[Request, Any, None]:
+    def _copy(self, link: Link, ends: float) -> Generator[Request, Any]:
         """Download the peer's whole set page by page, in key order.
 
         Stop after the last page, if a page makes no progress, or at the monotonic time `ends`.

@@ -15,7 +15,7 @@ from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from decimal import ROUND_HALF_UP, Context, Decimal
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 import rfc8785
@@ -23,9 +23,9 @@ import rfc8785
 from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
 
-JSON: TypeAlias = "bool | int | float | str | list[JSON] | dict[str, JSON] | None"
-_Held: TypeAlias = "int | float"
-_Written: TypeAlias = "int | float | msgspec.Raw"
+type JSON = bool | int | float | str | list[JSON] | dict[str, JSON] | None
+type _Held = int | float
+type _Written = int | float | msgspec.Raw
 
 MAX_SAFE_INTEGER = 2**53 - 1
 """JavaScript's `Number.MAX_SAFE_INTEGER`. Larger integers may be rounded to the nearest double."""
@@ -150,7 +150,7 @@ def _with_safe_integers(
         return None
     try:
         return encode(decode(text))
-    except (msgspec.DecodeError, ValueError, RecursionError):
+    except msgspec.DecodeError, ValueError, RecursionError:
         return None
 
 

@@ -5,8 +5,6 @@ still waiting for its commit. A concurrent write on another node may still win a
 condition's `holds` method returns whether an entry meets the condition at the given Unix time.
 """
 
-from typing import TypeAlias
-
 import msgspec
 
 from gossip.core.replica.entries import Entry
@@ -53,7 +51,7 @@ class Absent(msgspec.Struct, frozen=True, tag=True):
         return entry is None or not entry.lasts(wall)
 
 
-Simple: TypeAlias = AtVersion | OneOf | Present | Absent
+Simple = AtVersion | OneOf | Present | Absent
 """The type of any condition other than `All`."""
 
 
@@ -67,5 +65,5 @@ class All(msgspec.Struct, frozen=True, tag=True):
         return all(part.holds(entry, wall) for part in self.parts)
 
 
-Condition: TypeAlias = Simple | All
+Condition = Simple | All
 """The type of the `only_if` argument of a write."""

@@ -75,7 +75,7 @@ class Root(msgspec.Struct, frozen=True, omit_defaults=True):
     waits: Annotated[str, Meta(max_length=16)] = ""
     """Why the sender may not bootstrap a cluster yet, or an empty string. See `bootstrap`."""
 
-    def equals(self, other: "Root") -> bool:
+    def equals(self, other: Root) -> bool:
         """Whether the two sets are equal. This ignores `floor`, `stage` and `waits`."""
         return self.n == other.n and self.sum == other.sum
 

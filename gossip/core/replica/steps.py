@@ -5,7 +5,7 @@ megabytes.
 """
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import Final, TypeVar
+from typing import Final
 
 from gossip.core.replica.entries import Entry
 
@@ -13,8 +13,6 @@ STEP_BYTES: Final = 65_536
 """The chunk size in bytes for a listing. A client that stops reading ties up a few such chunks."""
 BULK_BYTES: Final = 1_048_576
 """The chunk size in bytes for bulk work: startup, commits, imports, exports and multi-key reads."""
-
-T = TypeVar("T")
 
 
 def in_steps(entries: Iterable[Entry], most: int, size: int) -> Iterator[list[Entry]]:
@@ -24,7 +22,7 @@ def in_steps(entries: Iterable[Entry], most: int, size: int) -> Iterator[list[En
         yield step
 
 
-def first_step(items: Iterator[T], most: int, size: int, length: Callable[[T], int]) -> list[T]:
+def first_step[T](items: Iterator[T], most: int, size: int, length: Callable[[T], int]) -> list[T]:
     """Return the next `most` items, or fewer if they reach `size` bytes first.
 
     The last item may take the total above `size`. The iterator isn't read ahead, so the next chunk

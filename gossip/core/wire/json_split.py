@@ -7,14 +7,11 @@ entries one by one, and drop only the invalid ones.
 
 import re
 from collections.abc import Callable, Iterator
-from typing import TypeVar
 
 import msgspec
 from msgspec import Raw
 
 from gossip.core.wire.fields import MALFORMED
-
-T = TypeVar("T")
 
 _STRING = rb'"[^"\\]*+(?:\\.[^"\\]*+)*+"'
 """Matches a JSON string. Without possessive quantifiers, matching would use about a hundred bytes
@@ -65,7 +62,9 @@ def entry_of(member: bytes) -> bytes:
     return b'%b,"key":%b}' % (found[2], found[1]) if found else b""
 
 
-def split_off_data(read: Callable[[bytes], T], text: bytes, closing: int) -> tuple[T, Raw | None]:
+def split_off_data[T](
+    read: Callable[[bytes], T], text: bytes, closing: int
+) -> tuple[T, Raw | None]:
     """Parse a JSON document with `read`, leaving out its `data` field if necessary.
 
     If parsing fails because of an unpaired surrogate or excessive nesting, retry with `data`

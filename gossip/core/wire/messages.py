@@ -111,7 +111,7 @@ class PeerList(Body, frozen=True):
 class Leave(Body, frozen=True):
     """Announces that the sender is leaving the cluster."""
 
-    rows: "Entries"
+    rows: Entries
     """The leaving node's final signed membership entry. Empty if the sender is a legacy node."""
 
 

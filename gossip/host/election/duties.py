@@ -26,7 +26,7 @@ class Duty(Enum):
     """The process never runs the node, and forwards its requests to the worker."""
 
 
-async def choose(settings: NodeSettings, role: Role, vacancy: "Vacancy | None") -> Duty:
+async def choose(settings: NodeSettings, role: Role, vacancy: Vacancy | None) -> Duty:
     """Return the duty of this process.
 
     `vacancy` is None unless the process is a plain `rungossip` of a standalone node with Redis.

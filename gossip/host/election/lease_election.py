@@ -173,7 +173,7 @@ class LeaseElection:
         try:
             address = await worker_address(self._redis, settings.redis_prefix)
             theirs = msgspec.msgpack.decode(address, type=Address).store if address else None
-        except (RedisUnavailable, msgspec.DecodeError):
+        except RedisUnavailable, msgspec.DecodeError:
             return False
         if theirs is None:
             return False

@@ -45,7 +45,7 @@ def is_announced(settings: NodeSettings, port: int, count: int = 1) -> bool:
         try:
             with _locked(settings.data_dir, port, fcntl.LOCK_NB, count):
                 return False
-        except (BlockingIOError, PermissionError):
+        except BlockingIOError, PermissionError:
             return True
     return False
 

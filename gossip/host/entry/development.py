@@ -36,7 +36,7 @@ _WATCH_EVERY: Final = 0.1
 
 _log = get_logger()
 _starting: Final[dict[int, Lock]] = {}
-_threads: Final[dict[int, "_NodeThread"]] = {}
+_threads: Final[dict[int, _NodeThread]] = {}
 """The thread that runs the development node, by process ID.
 
 A forked child inherits this dictionary but not the thread. The locks in `_starting` are keyed by

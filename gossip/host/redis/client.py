@@ -39,14 +39,9 @@ async def redis_timeout() -> AsyncIterator[None]:
     Raises `RedisUnavailable` if a call fails. The command may have run anyway, or may still run
     later, because a paused server that resumes still reads from connections that we have closed.
     """
-    task = asyncio.current_task()
-    before = task.cancelling() if task else 0
     try:
         async with asyncio.timeout(CALL_TIMEOUT):
             yield
-        # Before Python 3.12, redis-py swallows a cancellation that arrives while it sends.
-        if task and task.cancelling() > before:
-            raise asyncio.CancelledError
     except MovedError as error:
         why = "GOSSIP_REDIS_URL leads to a Redis Cluster: use a single Redis, or Sentinel"
         raise RedisUnfit(why) from error
@@ -84,7 +79,7 @@ class Script:
 async def open_redis(url: str) -> AsyncIterator[Redis]:
     """Yield a Redis client for this event loop. It connects on first use and is closed on exit."""
     parsed = parse_redis_url(url)
-    options = server_options(parsed) | {"ssl": parsed.tls is not None}
+    options: dict[str, Any] = server_options(parsed) | {"ssl": parsed.tls is not None}
     async with AsyncExitStack() as held:
         if parsed.service is not None:
             sentinel = Sentinel(parsed.hosts, sentinel_kwargs=sentinel_options(parsed))

@@ -79,7 +79,7 @@ class _Listed(NamedTuple):
 
 
 async def _publish(
-    cache: "_Cache", engine: Engine, in_doubt: Callable[[], bool], poll: float
+    cache: _Cache, engine: Engine, in_doubt: Callable[[], bool], poll: float
 ) -> None:
     written: object = None
     listed: _Listed | None = None

@@ -29,7 +29,7 @@ class Needs(NamedTuple):
     """The keyword arguments that we pass to the class, and that older versions don't accept."""
 
 
-TESTED: Final = {"daphne": "4.2.3", "twisted": "26.10.0", "uvicorn": "0.58.0"}
+TESTED: Final = {"daphne": "4.3.0", "twisted": "26.10.0", "uvicorn": "0.59.1"}
 """The versions from `constraints.txt`, repeated here because that file isn't installed."""
 UVICORN: Final = {
     "uvicorn:Server": Needs(has="main_loop capture_signals", uses="main_loop capture_signals"),

@@ -204,7 +204,8 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
 
     def __init__(self, sockets: Sockets, tls: FollowedTls | None, **options: Any) -> None:
         self._state = {"connection": self}
-        super().__init__(**options | {"app_state": self._state})
+        options["app_state"] = self._state
+        super().__init__(**options)
         self.sockets = sockets
         self.in_body = False
         """Whether a request's headers have arrived, but its body is still incomplete."""

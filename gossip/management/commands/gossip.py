@@ -152,7 +152,7 @@ class Command(BaseCommand):
         """
         try:
             same = os.path.sameopenfile(self.stdout.fileno(), self.stderr.fileno())
-        except (OSError, AttributeError):
+        except OSError, AttributeError:
             # A caller of `call_command` may pass streams that have no file descriptor.
             return False
         return same and not self.stdout.isatty()

@@ -8,7 +8,7 @@ see messages. Messages aren't buffered for listeners that subscribe later.
 import asyncio
 from collections.abc import Iterable
 from math import inf
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -138,7 +138,7 @@ class _ExpiredQueries:
 skip_expired: Final = _ExpiredQueries().skip_expired
 
 
-Listener: TypeAlias = Subscription[Message | Gap]
+Listener = Subscription[Message | Gap]
 """The async iterator of `Message` and `Gap` objects that `alisten` provides."""
 
 

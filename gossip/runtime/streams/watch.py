@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from enum import StrEnum
-from typing import Any, Final, Generic, Protocol, Self, TypeVar
+from typing import Any, Final, Protocol, Self
 
 import msgspec
 
@@ -155,10 +155,7 @@ class Filter(Protocol):
     def covers(self, item: Any, /) -> bool: ...
 
 
-T = TypeVar("T", bound=SubscriptionItem)
-
-
-class Subscription(Generic[T]):
+class Subscription[T: SubscriptionItem]:
     """An async iterator that delivers changes or messages to one reader, in order.
 
     You get a subscription from `watch`, `alisten` or `aask`. Iteration ends when the node shuts
@@ -370,7 +367,7 @@ class Watch(Subscription[Change]):
         self,
         interest: ChangeFilter,
         start: str,
-        leave: Callable[["Watch"], None],
+        leave: Callable[[Watch], None],
         *,
         reader: asyncio.AbstractEventLoop,
         missed: list[Change] | None = None,

@@ -13,11 +13,11 @@ import asyncio
 import resource
 from collections import Counter
 from collections.abc import Callable, Iterator
-from typing import Final, Generic, NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 
-from gossip.runtime.streams.watch import Filter, Subscription, T, WatchRefused
+from gossip.runtime.streams.watch import Filter, Subscription, SubscriptionItem, WatchRefused
 from gossip.utils.log import ThrottledWarnings, get_logger
 
 WATCHERS: Final = 1_024
@@ -70,7 +70,7 @@ class ReaderKind(NamedTuple):
 OF_CHANGES: Final = ReaderKind("watcher", FILES_PER_WATCHER)
 
 
-class Watchers(Generic[T]):
+class Watchers[T: SubscriptionItem]:
     """A set of subscriptions in one event loop.
 
     The `leave` callback is called to remove a subscription whose reader is too slow.

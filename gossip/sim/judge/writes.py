@@ -42,10 +42,10 @@ class Knowledge(NamedTuple):
     If the node accepts one of these values again, the checker expects a warning in the log.
     """
 
-    def plus(self, other: "Knowledge") -> "Knowledge":
+    def plus(self, other: Knowledge) -> Knowledge:
         return Knowledge(*(mine | theirs for mine, theirs in zip(self, other, strict=True)))
 
-    def shared(self, other: "Knowledge") -> "Knowledge":
+    def shared(self, other: Knowledge) -> Knowledge:
         return Knowledge(*(mine & theirs for mine, theirs in zip(self, other, strict=True)))
 
 

@@ -95,7 +95,7 @@ class Scanner:
             self._fill()
         return found[0]
 
-    def preview(self) -> "Scanner":
+    def preview(self) -> Scanner:
         """Return a separate scanner for looking ahead, without advancing this one.
 
         It covers at least `MAX_TEXT_SIZE` characters, or the rest of the file.

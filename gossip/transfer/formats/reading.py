@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from itertools import islice
-from typing import Any, NoReturn, TypeAlias
+from typing import Any, NoReturn
 
 import msgspec
 
@@ -33,7 +33,7 @@ from gossip.transfer.formats.json_scanner import (
     refuse,
 )
 
-NumberedEntry: TypeAlias = tuple[int, Entry]
+type NumberedEntry = tuple[int, Entry]
 """The number of the line on which an entry begins, and the entry."""
 
 _CHECK_FORMAT = "Check that --format matches the file"
@@ -328,7 +328,7 @@ def _consul_text(key: str, pair: dict[str, Any], item: Value) -> str:
         _refuse_key(
             item, key, "the value is binary, but a node can store only text", "Remove the entry"
         )
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         _refuse_key(
             item,
             key,

@@ -7,7 +7,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from tests.compatibility.interop.double.double import Double
 from tests.compatibility.interop.double.javascript import UNDEFINED
@@ -15,8 +15,6 @@ from tests.compatibility.interop.double.settings import Settings, Timers
 from tests.support.clients.node_client import Client
 from tests.support.nodes.node_process import NodeProcess, started
 from tests.support.waiting import DEADLINE, eventually
-
-T = TypeVar("T")
 
 TIMERS = replace(Timers().scaled(1 / 25), suspicion=5.0, cleanup=7.0)
 """Timers that run 25 times faster than the defaults. `SETTINGS` applies them to native nodes.
@@ -48,7 +46,7 @@ def legacy(node_id: str, *, port: int = 0, bootstrap: Iterable[str] = ()) -> Dou
     return Double(Settings(node_id, port=port, bootstrap=tuple(bootstrap), timers=TIMERS))
 
 
-async def soon(condition: Callable[[], T], *, within: float = DEADLINE) -> T:
+async def soon[T](condition: Callable[[], T], *, within: float = DEADLINE) -> T:
     """Wait until a condition is met. The condition may block, for example on an HTTP request.
 
     This runs `eventually` in a thread, so that the fake nodes in the event loop keep running.

@@ -4,12 +4,11 @@ import re
 from copy import deepcopy
 from dataclasses import replace
 
-import django
 import pytest
 from django.contrib import admin
 from django.urls import path
 from django.utils import timezone
-from django.utils.module_loading import import_string
+from django.utils.csp import CSP
 
 from gossip.core.replica.entries import Entry
 from gossip.stores.rows import upsert_entries
@@ -50,29 +49,13 @@ def test_expiry_at_end_of_year_9999_is_shown(client, fake, settings, page, zone,
     assert f"9999-12-31 {shown}" in client.get(page).text
 
 
-class UnusedNonce(str):
-    """A nonce that is false, as Django's own is until a template renders it."""
-
-    __slots__ = ()
-
-    def __bool__(self):
-        return False
-
-
-def nonce_processor(_request):
-    """Stand in for `django.template.context_processors.csp`, which Django 5.2 doesn't have."""
-    return {"csp_nonce": UnusedNonce("abc")}
-
-
 @pytest.fixture
 def nonce_policy(settings):
     """Configure a policy that allows only stylesheets and scripts with the nonce."""
-    processor = f"{__name__}.nonce_processor"
-    if django.VERSION >= (6, 0):
-        processor = "django.template.context_processors.csp"
-        middleware = "django.middleware.csp.ContentSecurityPolicyMiddleware"
-        settings.MIDDLEWARE = [middleware, *settings.MIDDLEWARE]
-        settings.SECURE_CSP = {"default-src": [import_string("django.utils.csp.CSP").NONCE]}
+    processor = "django.template.context_processors.csp"
+    middleware = "django.middleware.csp.ContentSecurityPolicyMiddleware"
+    settings.MIDDLEWARE = [middleware, *settings.MIDDLEWARE]
+    settings.SECURE_CSP = {"default-src": [CSP.NONCE]}
     templates = deepcopy(settings.TEMPLATES)
     templates[0]["OPTIONS"]["context_processors"].append(processor)
     settings.TEMPLATES = templates
@@ -91,13 +74,8 @@ def test_stylesheets_and_scripts_have_csp_nonce(client, fake, page):
     store(fake)
     response = client.get(page, follow=True)
     assert response.status_code == 200
-    nonce = "abc"
-    if django.VERSION >= (6, 0):
-        nonce = re.search("'nonce-(.+?)'", response["Content-Security-Policy"])[1]
+    nonce = re.search("'nonce-(.+?)'", response["Content-Security-Policy"])[1]
     tags = re.findall(r'<link[^>]*"stylesheet"[^>]*>|<script[^>]* src=[^>]*>', response.text)
-    if django.VERSION < (6, 1):
-        # These versions add no nonce to their own files, or to those of a `Media` class.
-        tags = [tag for tag in tags if "/gossip/" in tag and 'media="all"' not in tag]
     assert tags
     assert [tag for tag in tags if f'nonce="{nonce}"' not in tag] == []
 

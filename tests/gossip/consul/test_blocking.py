@@ -34,7 +34,7 @@ INDEX = "X-Consul-Index"
 
 async def waiting(
     client: httpx.AsyncClient, fake: FakeNode, where: str, count: int = 1
-) -> "list[asyncio.Task[httpx.Response]]":
+) -> list[asyncio.Task[httpx.Response]]:
     """Start `count` blocking queries, and return their tasks once all of them are waiting."""
     index = (await client.get(where)).headers[INDEX]
     tasks = [asyncio.create_task(client.get(f"{where}&index={index}")) for _ in range(count)]

@@ -142,7 +142,7 @@ class Cluster:
         for notice in diff_members(before, {view.node_id: view for view in fake.views}):
             fake.feed.member(notice)
 
-    async def wait_for(self, name: str) -> "asyncio.Task[httpx.Response]":
+    async def wait_for(self, name: str) -> asyncio.Task[httpx.Response]:
         """Start a blocking query for a service, and return its task after the first read."""
         where = f"/v1/health/service/{name}?passing"
         index = (await self._client.get(where)).headers["X-Consul-Index"]
@@ -153,7 +153,7 @@ class Cluster:
         return task
 
 
-async def hosts(query: "asyncio.Task[httpx.Response]") -> list[str]:
+async def hosts(query: asyncio.Task[httpx.Response]) -> list[str]:
     response = await asyncio.wait_for(query, PROMPTLY)
     return [each["Service"]["Address"] for each in response.json()]
 

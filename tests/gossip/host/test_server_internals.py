@@ -87,8 +87,7 @@ def test_startup_check_fails_if_server_api_does_not_accept_required_keyword_argu
         check({"twisted.web.http:Request": Needs(accepts="absent")})
 
 
-# Marked `full` to keep it out of `make test-newest`, whose weekly run upgrades the versions in
-# `constraints.txt`.
+# Marked `full` to keep it out of the weekly CI job that upgrades the versions in `constraints.txt`.
 @pytest.mark.full
 @pytest.mark.parametrize("package", TESTED)
 def test_error_message_recommends_version_pinned_in_constraints(package):

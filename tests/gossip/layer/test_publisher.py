@@ -34,7 +34,6 @@ class Layer(InMemoryChannelLayer):
         self.open.set()
         self.waiting = 0
         self.sent: list[dict[str, Any]] = []
-        self.swallows = False
         self.publishing: asyncio.Task[None]
         self._position = Position()
 
@@ -42,9 +41,6 @@ class Layer(InMemoryChannelLayer):
         self.waiting += 1
         try:
             await self.open.wait()
-        except asyncio.CancelledError:
-            if not self.swallows:
-                raise
         finally:
             self.waiting -= 1
         await super().group_send(group, message)
@@ -146,13 +142,6 @@ async def test_heartbeat_lets_consumer_detect_messages_dropped_by_full_channel(
         await until(lambda key=key: any(f'"key":"{key}"' in m["changes"] for m in layer.sent))
     heard = [await layer.heard() for _ in range(4)]
     assert heard == [(False, ["a"]), (False, ["b"]), (False, ["c"]), (True, [])]
-
-
-async def test_publisher_stops_even_if_layer_swallows_cancellation(layer: Layer) -> None:
-    layer.swallows = True
-    await layer.hang()
-    layer.publishing.cancel()
-    await until(layer.publishing.cancelled)
 
 
 def test_lone_surrogate_in_change_detail_is_escaped_for_messagepack() -> None:

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 
-import channels
 import pytest
 
 from tests.support.marks import mostly_full
@@ -285,11 +284,6 @@ def test_unittest_and_plain_pytest_use_memory_node(project: Project, line, passe
     assert_passes(project, line, passed)
 
 
-@pytest.mark.xfail(
-    channels.__version__.startswith("4.2."),
-    reason="The live server of Channels 4.2 does not start under Django 5.2",
-    strict=True,
-)
 @pytest.mark.parametrize("method", mostly_full(["spawn", "fork"]))
 def test_channels_live_server_uses_memory_node(project: Project, method: str) -> None:
     project.settings["START_METHOD"] = method

@@ -195,7 +195,7 @@ def test_watch_rejects_invalid_options(script: Script) -> None:
 def is_running(pid_file: Path) -> bool:
     try:
         status = Path(f"/proc/{pid_file.read_text().strip()}/stat").read_text()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return False
     return status.rpartition(") ")[2][0] != "Z"
 

@@ -2,11 +2,11 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
-from typing import Any, TypeAlias
+from typing import Any
 
 from gossipnode.client import AsyncClient, Client
 
-Connect: TypeAlias = Callable[..., Client]
+type Connect = Callable[..., Client]
 
 
 class Waited:

@@ -1,6 +1,5 @@
 """The errors for common mistakes with a client name the cause and the remedy."""
 
-import sys
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 
 import httpx
@@ -41,19 +40,6 @@ def test_html_404_says_to_include_node_urls(read):
     with pytest.raises(UnexpectedAnswer) as raised:
         read(answer(404, b"<h1>Page not found</h1>"))
     assert 'include("gossip.urls")' in raised.value.hint
-
-
-async def test_wrong_with_statement_names_alternatives(server):
-    use_async, use_sync = r"`async with AsyncClient.*use Client", "Use AsyncClient"
-    if sys.version_info >= (3, 14):
-        # Python looks up the exit method first, and suggests the other statement by itself.
-        use_async, use_sync = "Did you mean to use 'async with'", "Did you mean to use 'with'"
-    async with AsyncClient(server.url) as async_client:
-        with pytest.raises(TypeError, match=use_async), async_client:
-            pass
-    with Client(server.url) as client, pytest.raises(TypeError, match=use_sync):
-        async with client:
-            pass
 
 
 async def test_each_client_looks_like_only_one_kind_of_context_manager(server):

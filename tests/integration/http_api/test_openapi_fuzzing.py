@@ -86,7 +86,7 @@ schema = schema.exclude(path="/gossip/peers/")
     suppress_health_check=list(HealthCheck),
 )
 def test_every_response_matches_openapi_document(
-    case: "schemathesis.Case[Any]", node: NodeProcess
+    case: schemathesis.Case[Any], node: NodeProcess
 ) -> None:
     # These endpoints may reject requests that match the schema. A schema can't express that the
     # keys of a batch must be distinct, which versions the node accepts, or how many more tags fit.

@@ -11,7 +11,6 @@ from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
 from threading import Event, Thread
-from typing import TypeVar
 
 import pytest
 from websockets.exceptions import ConnectionClosed
@@ -45,8 +44,6 @@ FAULTS: list[Callable[[bytes], list[bytes]]] = [
     lambda data: [data, data],
 ]
 _ALL_PROTOCOLS = socket.htons(3)
-
-T = TypeVar("T")
 
 
 def url(address: str) -> str:
@@ -197,7 +194,7 @@ def start(stack: ExitStack, directory: Path) -> list[Machine]:
     return machines
 
 
-def ask(machines: list[Machine], question: Callable[[Client], T]) -> list[T]:
+def ask[T](machines: list[Machine], question: Callable[[Client], T]) -> list[T]:
     """Call `question` with a client on each node's own machine, and return the results."""
     return [machine.run(lambda: question(Client(PORT))) for machine in machines]
 

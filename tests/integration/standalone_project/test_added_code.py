@@ -103,8 +103,7 @@ def test_blocking_project_code_does_not_hold_up_signal_receivers_or_shutdown(tmp
 
 def test_admins_are_emailed_about_5xx_from_project_views_but_not_node_views(tmp_path):
     settings = """
-import django
-ADMINS = ["a@example.org" if django.VERSION >= (6,) else ("A", "a@example.org")]
+ADMINS = ["a@example.org"]
 EMAIL_BACKEND = "django.core.mail.backends.filebased.EmailBackend"
 EMAIL_FILE_PATH = "mails"
 MIDDLEWARE += ["django.middleware.gzip.GZipMiddleware"]

@@ -51,7 +51,7 @@ async def _queries(ports: Sequence[int]) -> float:
 
 async def _query(port: int, listeners: Sequence[Stream], repliers: Sequence[Connection]) -> float:
     await asyncio.sleep(PAUSE)
-    replying = asyncio.gather(*map(_reply, listeners, repliers))
+    replying = asyncio.gather(*map(_reply, listeners, repliers, strict=True))
     request = posting(MESSAGES, {"topic": "question", "value": 1, "wait": 10})
     began = time.perf_counter()
     async with opened(port, request) as replies:

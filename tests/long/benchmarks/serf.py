@@ -98,7 +98,7 @@ class Rpc:
 class Agent:
     """A `serf agent` process with the default settings. It keeps its ports when it restarts."""
 
-    def __init__(self, name: str, directory: Path, join: "Agent | None") -> None:
+    def __init__(self, name: str, directory: Path, join: Agent | None) -> None:
         self.name = name
         self.port, self.rpc_port = free_ports(2)
         self._output = directory / f"{name}.log"

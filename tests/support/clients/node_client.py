@@ -155,7 +155,7 @@ def frame(kind: str, data: object, sender: str, **envelope: object) -> str:
 
 
 @contextmanager
-def dialed(port: int, node_id: str = "test-peer", *, reads: bool = True) -> Iterator["Peer"]:
+def dialed(port: int, node_id: str = "test-peer", *, reads: bool = True) -> Iterator[Peer]:
     """Open a WebSocket connection to the node on this loopback port, and yield a `Peer`.
 
     Pass `reads=False` to simulate a peer that has stopped reading. It buffers only one frame, so

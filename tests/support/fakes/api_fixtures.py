@@ -2,7 +2,7 @@
 
 import dataclasses
 from collections.abc import AsyncIterator, Callable, Iterator
-from typing import Any, TypeAlias, cast
+from typing import Any, cast
 
 import httpx
 import pytest
@@ -14,7 +14,7 @@ from gossip.runtime import registry
 from tests.support.fakes.fake_node import FakeHandle, FakeNode
 from tests.support.waiting import DEADLINE
 
-Configure: TypeAlias = Callable[..., httpx.AsyncClient]
+type Configure = Callable[..., httpx.AsyncClient]
 
 
 @pytest.fixture(autouse=True)

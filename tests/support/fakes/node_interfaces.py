@@ -38,7 +38,7 @@ class Subject:
         """Add a health reason to the process behind the interface."""
 
     @classmethod
-    def on(cls, engine: Engine | MemoryEngine, journal: MemoryJournal) -> "Subject":
+    def on(cls, engine: Engine | MemoryEngine, journal: MemoryJournal) -> Subject:
         """Create a `Subject` for an engine that stores its entries in this journal."""
 
         def hold() -> None:

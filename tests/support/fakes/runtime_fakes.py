@@ -175,7 +175,7 @@ class MemoryJournal:
 
     def __call__(
         self, committed: interfaces.OnCommit, failed: interfaces.OnFailure
-    ) -> "MemoryJournal":
+    ) -> MemoryJournal:
         """Store the callbacks; the journal serves as its own factory."""
         self.committed, self.failed = committed, failed
         return self

@@ -16,7 +16,7 @@ from collections.abc import Callable, Collection, Coroutine, Iterable
 from concurrent.futures import Future
 from contextlib import suppress
 from enum import Enum
-from typing import Any, Protocol, Self, TypeVar
+from typing import Any, Protocol, Self
 
 from tests.support.nodes.node_process import sockets
 from tests.support.waiting import DEADLINE
@@ -24,8 +24,6 @@ from tests.support.waiting import DEADLINE
 CHUNK = 16_384
 """Bytes per read. A stalled connection buffers about this much, and then blocks the sender."""
 _RESET = struct.pack("ii", 1, 0)
-
-T = TypeVar("T")
 
 
 class Trouble(Enum):
@@ -221,7 +219,7 @@ class Network:
 
     def disturb_links(
         self, trouble: Trouble, chosen: Callable[[list[Link]], list[Link]], delay: float
-    ) -> "Disturbance":
+    ) -> Disturbance:
         """Begin a fault on some open connections; `chosen` selects them from the list of all."""
 
         def begin() -> list[Link]:
@@ -232,7 +230,7 @@ class Network:
 
         return Disturbance(self, self._call(begin))
 
-    def disturb_node(self, trouble: Trouble, index: int, delay: float) -> "Disturbance":
+    def disturb_node(self, trouble: Trouble, index: int, delay: float) -> Disturbance:
         """Start a fault on all inbound connections of the node behind proxy number `index`."""
         proxy = self._proxies[index]
         self._call(lambda: proxy.suffer(trouble, delay))
@@ -242,7 +240,7 @@ class Network:
         """Forward new connections to another port, as when a DNS name changes."""
         self._proxies[index].target = target
 
-    def split(self, *sides: Collection[Node]) -> "Disturbance":
+    def split(self, *sides: Collection[Node]) -> Disturbance:
         """Partition the network: nothing passes between nodes of different sides."""
 
         def begin() -> None:
@@ -270,13 +268,13 @@ class Network:
             task.cancel()
         await asyncio.gather(*others, return_exceptions=True)
 
-    def _call(self, work: Callable[[], T]) -> T:
+    def _call[T](self, work: Callable[[], T]) -> T:
         async def called() -> T:
             return work()
 
         return self._run(called())
 
-    def _run(self, work: Coroutine[Any, Any, T]) -> T:
+    def _run[T](self, work: Coroutine[Any, Any, T]) -> T:
         done: Future[T] = asyncio.run_coroutine_threadsafe(work, self._loop)
         return done.result(DEADLINE)
 

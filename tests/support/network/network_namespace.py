@@ -5,7 +5,7 @@ import os
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Final, TypeVar
+from typing import Final
 
 from tests.support import system
 from tests.support.child_process import run_command
@@ -14,10 +14,8 @@ _NEW_NETWORK: Final = 0x40000000
 """`CLONE_NEWNET` of unshare(2)."""
 _SWITCH: Final = "switch"
 
-T = TypeVar("T")
 
-
-def in_own_network(work: Callable[[], T]) -> T:
+def in_own_network[T](work: Callable[[], T]) -> T:
     """Call `work` in a thread with a new network namespace, which has only loopback.
 
     Processes that the thread starts share that namespace. Call `skip_without_own_network` first,
@@ -39,7 +37,7 @@ class Machine(ThreadPoolExecutor):
         _ip("link", "set", cable, "master", _SWITCH, "up")
         self.run(lambda: _configure("eth0", address))
 
-    def run(self, work: Callable[[], T]) -> T:
+    def run[T](self, work: Callable[[], T]) -> T:
         """Call `work` in the machine's thread. Processes that it starts share its network."""
         return self.submit(work).result()
 

@@ -141,7 +141,7 @@ class NodeProcess(Startable):
     The process appends its output to a file beside the directory.
     """
 
-    running: ClassVar[dict[int, "NodeProcess"]] = {}
+    running: ClassVar[dict[int, NodeProcess]] = {}
     """All running nodes by process id; the report of a failed test shows their output."""
 
     python = sys.executable
@@ -358,6 +358,6 @@ def has_ended(process: int) -> bool:
     # Read the file without checking that it exists, because the process can be reaped at any time.
     try:
         stat = Path(f"/proc/{process}/stat").read_text()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return True
     return stat.rpartition(")")[2].split()[0] == "Z"

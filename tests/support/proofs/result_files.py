@@ -1,14 +1,11 @@
 """Reads and appends to JSON Lines files that hold one result for each finished run."""
 
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
-L = TypeVar("L", bound=msgspec.Struct)
 
-
-def read(record: Path, line: type[L]) -> list[L]:
+def read[L: msgspec.Struct](record: Path, line: type[L]) -> list[L]:
     """Return all results in the file, oldest first, or an empty list if it doesn't exist.
 
     A damaged line raises `msgspec.DecodeError` instead of being skipped, so that a person decides

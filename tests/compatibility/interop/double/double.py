@@ -21,7 +21,7 @@ import asyncio
 import json
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from websockets.exceptions import InvalidHandshake
 from websockets.uri import WebSocketURI
@@ -38,8 +38,6 @@ from tests.compatibility.interop.double.settings import Settings
 from tests.compatibility.interop.double.sockets import WebSocket, upgrade
 from tests.compatibility.interop.double.urls import dialable
 from tests.compatibility.interop.double.wire import now_ms
-
-T = TypeVar("T")
 
 
 class Double:
@@ -214,7 +212,7 @@ class Double:
     def _answer(self, request: Request) -> bytes | None:
         return self._alive(lambda: self._api.answer(request))
 
-    def _alive(self, action: Callable[[], T]) -> T | None:
+    def _alive[T](self, action: Callable[[], T]) -> T | None:
         """Run the action, and crash the node if it meets a value that is nested too deeply.
 
         Real legacy nodes crash at a depth of 100,000. Their exact limit is unknown, so the fake

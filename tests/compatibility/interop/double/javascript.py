@@ -8,14 +8,14 @@ import re
 from collections.abc import Hashable
 from decimal import Decimal
 from enum import Enum
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 
 class _Undefined(Enum):
     UNDEFINED = "undefined"
 
 
-Undefined: TypeAlias = Literal[_Undefined.UNDEFINED]
+Undefined = Literal[_Undefined.UNDEFINED]
 UNDEFINED: Final[Undefined] = _Undefined.UNDEFINED
 """The value of a missing field."""
 

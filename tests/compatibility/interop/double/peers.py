@@ -2,12 +2,12 @@
 
 from collections.abc import Hashable, Iterator
 from dataclasses import dataclass, replace
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from tests.compatibility.interop.double.javascript import UNDEFINED, map_key, truthy
 from tests.compatibility.interop.double.wire import CAPABILITIES, REGION, VERSION, present
 
-Status: TypeAlias = Literal["active", "suspected", "inactive"]
+Status = Literal["active", "suspected", "inactive"]
 
 
 @dataclass

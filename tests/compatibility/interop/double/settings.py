@@ -27,7 +27,7 @@ class Timers:
     dial_learned: float = 2.0
     redial: float = 30.0
 
-    def scaled(self, factor: float) -> "Timers":
+    def scaled(self, factor: float) -> Timers:
         """All timers times one factor: `Timers().scaled(1 / 50)` runs fifty times faster."""
         return Timers(*(seconds * factor for seconds in astuple(self)))
 

@@ -13,7 +13,7 @@ def dialable(endpoint: Any) -> WebSocketURI | None:
         return None
     try:
         uri = parse_uri(endpoint)
-    except (InvalidURI, ValueError):  # ValueError comes from an invalid port or host
+    except InvalidURI, ValueError:  # ValueError comes from an invalid port or host
         return None
     return uri if _is_host(uri.host) else None
 

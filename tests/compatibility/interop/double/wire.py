@@ -26,12 +26,12 @@ sender has applied. The node sends these seven messages:
 """
 
 import time
-from typing import Any, TypeAlias
+from typing import Any
 from uuid import uuid4
 
 from tests.compatibility.interop.double.javascript import UNDEFINED
 
-Message: TypeAlias = dict[str, Any]
+type Message = dict[str, Any]
 """One unchecked message: any field may be missing or have any type."""
 
 REGION = "local"

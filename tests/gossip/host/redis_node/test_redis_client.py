@@ -156,16 +156,3 @@ async def port_of(redis: Redis) -> int | None:
         async with redis_timeout():
             return int((await redis.config_get("port"))["port"] or 0)
     return None
-
-
-async def test_cancellation_that_redis_client_swallows_is_raised_again() -> None:
-    async def call() -> None:
-        async with redis_timeout():
-            with suppress(asyncio.CancelledError):
-                await asyncio.Event().wait()
-
-    task = asyncio.create_task(call())
-    await asyncio.sleep(0)
-    task.cancel()
-    await asyncio.wait([task])
-    assert task.cancelled()

@@ -23,7 +23,7 @@ heard = []
 def price():
     try:
         return cache.get_or_set("price", lambda: caches["gossip"].get("price"), None)
-    except (services.NoEngine, services.Unavailable):
+    except services.NoEngine, services.Unavailable:
         cache.set("price", "unknown", None)
         return "unknown"
 

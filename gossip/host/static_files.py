@@ -75,7 +75,8 @@ class StaticFiles:
                 await self._application(scope, receive, send)
                 return
             async with self._slots:
-                await _serve_while_connected(files, scope, receive, send)
+                # The files' URLs include the root path, which ServeStatic would remove.
+                await _serve_while_connected(files, scope | {"root_path": ""}, receive, send)
 
         return serve
 

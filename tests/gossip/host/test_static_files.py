@@ -42,6 +42,12 @@ async def test_static_file_has_content_type_and_one_minute_cache_header() -> Non
     assert "access-control-allow-origin" not in answer.headers
 
 
+async def test_static_file_is_served_under_root_path(settings) -> None:
+    settings.STATIC_URL = "/node/static/"
+    answer = await ask(StaticFiles(elsewhere), scope("GET", b"/node" + ICON, root_path="/node"))
+    assert answer.body == (HERE / "gossip" / "icon.svg").read_bytes()
+
+
 async def test_matching_etag_returns_304() -> None:
     etag = (await fetch(ICON)).headers["etag"]
     answer = await fetch(ICON, **{"if-none-match": etag})

@@ -5,6 +5,11 @@ import os
 import sys
 
 if __name__ == "__main__":
+    if sys.version_info < (3, 15):  # noqa: UP036  # an older Python would fail with a SyntaxError
+        sys.exit(
+            "Python 3.15 or newer is required. Create a virtual environment with it, and install"
+            " requirements.txt there."
+        )
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "gossipnode.settings")
     try:
         from gossip.management.running import run

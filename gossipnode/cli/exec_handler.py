@@ -89,6 +89,7 @@ class Program:
         import gossip.utils.posix  # noqa: F401  (exits with an explanation on Windows)
 
         self._prefix = prefix
+        self._latest: tuple[Process, threading.Thread] | None = None
         try:
             self._words = shlex.split(text)
         except ValueError as error:
@@ -144,7 +145,8 @@ class Program:
         reading, writing = os.pipe()
         # Write from a thread to avoid a deadlock if the program prints before it has read
         # everything.
-        threading.Thread(target=_feed, args=(writing, given), daemon=True).start()
+        feeder = threading.Thread(target=_feed, args=(writing, given), daemon=True)
+        feeder.start()
         # Give the program its own process group, so that we can stop its children too. Don't do so
         # in a terminal's foreground, because the program then couldn't prompt for a password.
         own_group = not _is_in_foreground()
@@ -168,6 +170,9 @@ class Program:
         finally:
             os.close(reading)
         try:
+            # Free the previous run's objects while signals are deferred. Python would ignore the
+            # `SystemExit` of a signal that arrived during their finalizers.
+            self._latest = process, feeder
             release_signals()
             yield process
         except KeyboardInterrupt:

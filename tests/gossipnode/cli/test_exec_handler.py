@@ -1,0 +1,25 @@
+"""Tests the program that `--exec` runs."""
+
+import signal
+import sys
+
+from tests.support.child_process import run_command
+
+SIGNAL_IN_FINALIZER = """
+import signal, subprocess
+from gossipnode.cli.exec_handler import Program, Report
+
+def finalize(_):
+    del subprocess.Popen.__del__
+    signal.raise_signal(signal.SIGTERM)
+
+subprocess.Popen.__del__ = finalize
+program = Program("true", "")
+for _ in range(3):
+    program.run(Report("key", "", "", {}))
+"""
+
+
+def test_sigterm_during_cleanup_of_finished_program_stops_command():
+    done = run_command([sys.executable, "-c", SIGNAL_IN_FINALIZER], status=None)
+    assert done.returncode == 128 + signal.SIGTERM

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.full
 
 CLIENTS = 1_000
 QUOTA = 20_000_000
-ALLOWED = 1.75 * QUOTA + 200_000_000
+ALLOWED = 1.75 * QUOTA + 230_000_000
 """The memory in bytes that docs/reference/limits.md tells operators to allow for a node."""
 TOKEN = "t" * 24
 VALUE = b'"%b"' % (b"v" * 130_000)

@@ -34,13 +34,11 @@ $(FETCHED):
 	fi; \
 	found > /dev/null || echo "NOT TESTED: $@ was not found. Add either $@ or micromamba to PATH."
 
-# uWSGI has no wheels. It is left out of requirements-dev.txt so that `make test` doesn't need a C
-# compiler. Its parallel build sometimes fails, because it modifies environment variables while
-# other threads are starting the compiler. CPUCOUNT=1 disables the parallel build.
+# pyuwsgi is uWSGI built as an extension module. Unlike the `uwsgi` package, it has wheels, and
+# works with a Python that has no libpython.
 .PHONY: uwsgi
-uwsgi: venv-dev cc
-	@test -x $(BIN)/uwsgi || { echo "Compiling uWSGI into $(VENV)"; CPUCOUNT=1 $(PIP) uwsgi==2.0.31; } || \
-		echo "NOT TESTED: uWSGI could not be built. It requires a C compiler and the Python headers."
+uwsgi: venv-dev
+	@test -x $(BIN)/uwsgi || $(PIP) pyuwsgi==2.0.31 || echo "NOT TESTED: uWSGI could not be installed."
 
 # Only unpack the Debian package. Installing it would start a Serf agent that listens on all network
 # interfaces.

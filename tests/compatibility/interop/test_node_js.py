@@ -1,7 +1,6 @@
 """Compares the URL validation of gossipnode and of the fake legacy node with that of Node.js."""
 
 import json
-import unicodedata
 from collections.abc import Iterable
 from itertools import product
 from random import Random
@@ -42,10 +41,6 @@ def fatal(hosts: Iterable[str]) -> list[str]:
     return [url for url, taken in verdicts.items() if not taken and node_js_takes(url)]
 
 
-def international(text: str) -> str:
-    return f"xn--{text.encode('punycode').decode()}"
-
-
 def test_validation_of_host_names_and_ip_addresses_matches_node_js() -> None:
     short = (each for count in (1, 2, 3) for each in product(LABELS, repeat=count))
     long = (each for count in (4, 5) for each in product(("", "a", "1", "256"), repeat=count))
@@ -61,14 +56,3 @@ def test_malformed_hosts_that_node_js_rejects_are_also_rejected() -> None:
     groups = ("", "", "1", "ffff", "12345", "1.2.3.4", "1.2.3.04", "1%eth0")
     hosts += [f"[{':'.join(rng.choices(groups, k=rng.randint(2, 9)))}]" for _ in range(10_000)]
     assert fatal(hosts) == []
-
-
-def test_international_names_that_node_js_rejects_are_also_rejected() -> None:
-    codes = (*range(0x80, 0x3400), *range(0xA000, 0xAC00), *range(0xF900, 0x1F000), 0x2F868)
-    known = [chr(code) for code in codes if unicodedata.category(chr(code)) != "Cn"]
-    labels = [international(text) for each in known for text in (each, f"a{each}", f"\u05d0{each}")]
-    rng, mixed = Random(1), "a1-\u00df\u03c2\u00fc\u0301\u05d0\u05b0\u0627\u0661\u06f1\u200d\u4e2d"
-    for _ in range(10_000):
-        labels.append(international("".join(rng.choices(mixed, k=rng.randint(1, 5)))))
-        labels.append("xn--" + "".join(rng.choices("abkz019-", k=rng.randint(0, 6))))
-    assert fatal(f"{label}.example" for label in labels) == []

@@ -144,7 +144,7 @@ def two_sockets(monkeypatch: pytest.MonkeyPatch) -> None:
     [
         b"GET / HT",
         b"GET / HTTP/1.1\r\n",
-        b"POST / HTTP/1.1\r\nContent-Length: 9\r\n\r\n",
+        b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n",
         HANDSHAKE.replace(b"Host: test", b"Host: test" + b"\r\nA: b" * 200),
     ],
     ids=["line", "head", "body", "unreadable handshake"],
@@ -160,7 +160,7 @@ async def test_incomplete_request_is_disconnected_after_timeout(
 @pytest.mark.slow
 async def test_steady_upload_may_take_longer_than_request_timeout(served):
     await served.start()
-    client = await served.connect(b"POST / HTTP/1.1\r\nContent-Length: 2100000\r\n\r\n")
+    client = await served.connect(b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2100000\r\n\r\n")
     for _ in range(30):
         client.writer.write(bytes(70_000))
         await served.advance(uvicorn_protocols.REQUEST_TIMEOUT / 10)
@@ -171,7 +171,7 @@ async def test_steady_upload_may_take_longer_than_request_timeout(served):
 async def test_stalled_upload_returns_408_and_is_logged(served):
     await served.start()
     with capture_logs() as logged:
-        client = await served.connect(b"POST / HTTP/1.1\r\nContent-Length: 9\r\n\r\nx")
+        client = await served.connect(b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\nx")
         assert (await served.time_out(client)).startswith(b"HTTP/1.1 408 ")
     assert [line["event"] for line in logged] == ["slow_upload_dropped"]
 
@@ -182,7 +182,8 @@ async def test_upload_times_out_if_it_is_too_slow_or_continues_after_the_respons
     served, path, size
 ):
     await served.start()
-    client = await served.connect(b"POST %b HTTP/1.1\r\nContent-Length: 9999999999\r\n\r\n" % path)
+    head = b"POST %b HTTP/1.1\r\nHost: a\r\nContent-Length: 9999999999\r\n\r\n"
+    client = await served.connect(head % path)
     assert (await served.time_out(client, bytes(size))).count(b"HTTP/1.1") <= 1
 
 

@@ -171,8 +171,11 @@ def test_that_fixture_outlasts_the_module():
     assert [entry.data for entry in services.entries()] == ["by a fixture"]
 """
 MIGRATED = """
+import multiprocessing
 from django.test import TestCase
 from gossip import services
+# Only a forked worker inherits the keys that a migration wrote.
+multiprocessing.set_start_method("fork", force=True)
 class First(TestCase):
     def test_it(self):
         assert services.get("migrated")

@@ -36,6 +36,7 @@ def test_gossip_admin_pages_work_with_unfold_theme(browser: Browser, tmp_path: P
     run_python("manage.py", "shell", "-c", PREPARE, cwd=site, env=shop.environment(), warm=True)
     with shop, closing(Visit(browser, shop.port)) as visit:
         page = visit.open("admin/gossip/entryrow/", live=False)
+        page.set_viewport_size({"width": 1600, "height": 900})  # Unfold hides a narrow sidebar.
         page.locator("[name=username]").fill("operator")
         page.locator("[name=password]").fill("secret")
         page.get_by_role("button", name="Log in").click()

@@ -96,7 +96,7 @@ def test_admin_can_search_edit_and_delete_key_with_special_characters(
     page.get_by_role("link", name="History").click()
     expect(page.get_by_text("Changed Value")).to_be_visible()
     page.go_back()
-    page.get_by_role("link", name="Delete").click()
+    page.get_by_role("button", name="Delete").click()
     page.get_by_role("button", name="Yes").click()
     expect(page.locator(".messagelist")).to_contain_text("was deleted")
     assert key not in node.client.data()

@@ -75,7 +75,7 @@ def test_every_uwsgi_worker_can_read_and_write_keys(
         return len(pages) >= 2
 
     with BackgroundProcess(command, env=project.environment(), cwd=project.directory) as server:
-        eventually(lambda: server.text.count("ready in") >= 1 + ("lazy" in options))
+        eventually(lambda: server.text.count(") ready in") >= 1 + ("lazy" in options))
         project.client.set("k", 2)
         eventually(two_workers_have_answered)
     for pid, page in pages.items():

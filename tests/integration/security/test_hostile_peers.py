@@ -89,8 +89,7 @@ def test_node_accepts_writes_during_500_unfinished_requests(victim: NodeProcess)
         b"POST /gossip/data HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100000\r\n\r\n"
         + b"x" * 999,
         b"GET /ws HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\n",
-        b"PUT /gossip/data/k HTTP/1.1\r\nHost: localhost\r\n"
-        b"Transfer-Encoding: chunked\r\n\r\nff\r\n{",
+        b"PUT /gossip/data/k HTTP/1.1\r\nHost: [::1]\r\nTransfer-Encoding: chunked\r\n\r\nff\r\n{",
     ]
     with ExitStack() as held:
         for number in range(500):

@@ -166,7 +166,9 @@ def _tokenless_rights(request: HttpRequest, node: NodeSettings) -> Rights:
         return UNLIMITED
     if node.exposure:
         raise NeedsTokens(f"This node serves nobody without a token, because {node.exposure}")
-    raise NeedsTokens("Without a token, this node serves only direct requests to localhost")
+    raise NeedsTokens(
+        "Without a token, this node serves only direct requests to localhost, in HTTP/1.1 or later"
+    )
 
 
 def _is_direct(request: HttpRequest) -> bool:

@@ -350,9 +350,9 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
                     "not_http",
                     by=self.identity.address or "?",
                     remedy=(
-                        "A client sent something other than HTTP/1.1. If it used https:// or"
-                        " wss://, change its URL to http:// or ws://, or set GOSSIP_TLS_CERT_FILE"
-                        " to enable TLS on this node."
+                        "A request must be valid HTTP/1.1, with one Host header. If the client used"
+                        " https:// or wss://, change its URL to http:// or ws://, or set"
+                        " GOSSIP_TLS_CERT_FILE to enable TLS on this node."
                     ),
                 )
 

@@ -281,6 +281,15 @@ async def test_non_http_protocols_on_plain_port_are_rejected_and_logged_once(
     assert [(each["event"], each["by"]) for each in logged] == [("not_http", "127.0.0.1")]
 
 
+async def test_warning_for_request_without_host_names_header(served: Served) -> None:
+    await served.start()
+    with capture_logs() as logged:
+        client = await served.connect(b"GET / HTTP/1.1\r\n\r\n")
+        assert (await client.rest()).startswith(b"HTTP/1.1 400 ")
+    [warning] = logged
+    assert "Host header" in warning["remedy"]
+
+
 @pytest.mark.slow
 async def test_stop_waits_for_running_request(
     served: Served, monkeypatch: pytest.MonkeyPatch

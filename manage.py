@@ -5,13 +5,9 @@ import os
 import sys
 
 if __name__ == "__main__":
-    if sys.version_info < (3, 15):  # noqa: UP036  # an older Python would fail with a SyntaxError
-        sys.exit(
-            "Python 3.15 or newer is required. Create a virtual environment with it, and install"
-            " requirements.txt there."
-        )
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "gossipnode.settings")
     try:
+        import gossipnode  # noqa: F401  (exits with an explanation if Python is too old)
         from gossip.management.running import run
     except ModuleNotFoundError as error:
         sys.exit(

@@ -6,4 +6,13 @@ PYTEST_DONT_REWRITE: without this marker, pytest warns if the package is importe
 loads our plugin.
 """
 
+import sys
+
+# Check this before importing `gossip`, where an older Python would fail with a `SyntaxError`.
+if sys.version_info < (3, 15):  # noqa: UP036
+    sys.exit(
+        "Python 3.15 or newer is required. Create a virtual environment with it, and install"
+        " requirements.txt there."
+    )
+
 import gossip.utils.integrity  # noqa: F401

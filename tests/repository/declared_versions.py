@@ -16,19 +16,13 @@ def supported(kind: str) -> list[str]:
     return [ending for ending in endings if "." in ending]
 
 
-PYTHONS = supported("Programming Language :: Python")
-
-
-def read(pattern: str, python: str) -> list[Requirement]:
-    """Return the requirements in the matching files that apply to this Python version."""
+def read(pattern: str) -> list[Requirement]:
+    """Return the requirements in the matching files that apply to this interpreter."""
     lines = [line for file in ROOT.glob(pattern) for line in file.read_text().splitlines()]
     found = [Requirement(line) for line in lines if line[:1].isalnum()]
-    environment = {"python_version": python, "python_full_version": f"{python}.0"}
-    return [one for one in found if one.marker is None or one.marker.evaluate(environment)]
+    return [one for one in found if one.marker is None or one.marker.evaluate()]
 
 
-def pinned(python: str) -> dict[str, str]:
-    """Return the pinned version of each package for this Python version."""
-    return {
-        pin.name: str(pin.specifier).removeprefix("==") for pin in read("constraints.txt", python)
-    }
+def pinned() -> dict[str, str]:
+    """Return the pinned version of each package."""
+    return {pin.name: str(pin.specifier).removeprefix("==") for pin in read("constraints.txt")}

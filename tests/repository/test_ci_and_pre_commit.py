@@ -3,7 +3,7 @@
 import pytest
 import yaml
 
-from tests.repository.declared_versions import PYTHONS, pinned
+from tests.repository.declared_versions import pinned
 from tests.simulation import prove_new_seeds
 from tests.support.proofs.git_revision import ROOT
 
@@ -11,7 +11,7 @@ from tests.support.proofs.git_revision import ROOT
 def test_pre_commit_uses_same_ruff_version_as_make_check() -> None:
     [repository] = yaml.safe_load((ROOT / ".pre-commit-config.yaml").read_text())["repos"]
     installed = {name for hook in repository["hooks"] for name in hook["additional_dependencies"]}
-    assert installed == {f"ruff=={pinned(PYTHONS[0])['ruff']}"}
+    assert installed == {f"ruff=={pinned()['ruff']}"}
 
 
 # The script reads the revision from Git.

@@ -1,18 +1,17 @@
-"""Checks the pinned dependencies for each supported Python version, and the package's files."""
+"""Checks the pinned dependencies and the package's files."""
 
 import pytest
 from packaging.utils import canonicalize_name
 
-from tests.repository.declared_versions import PYPROJECT, PYTHONS, ROOT, pinned, read, supported
+from tests.repository.declared_versions import PYPROJECT, ROOT, pinned, read, supported
 
 
-@pytest.mark.parametrize("python", PYTHONS)
-def test_pinned_constraints_satisfy_requirements(python: str) -> None:
-    versions = pinned(python)
+def test_pinned_constraints_satisfy_requirements() -> None:
+    versions = pinned()
     unmet = [
         str(wanted)
         for directory in (".", "docs", "devtools")
-        for wanted in read(f"{directory}/requirements*.txt", python)
+        for wanted in read(f"{directory}/requirements*.txt")
         if (version := versions.get(canonicalize_name(wanted.name))) is None
         or version not in wanted.specifier
     ]
@@ -21,7 +20,7 @@ def test_pinned_constraints_satisfy_requirements(python: str) -> None:
 
 def test_constraints_pin_newest_supported_django() -> None:
     django = supported("Framework :: Django")[-1]
-    assert pinned(PYTHONS[-1])["django"].startswith(f"{django}.")
+    assert pinned()["django"].startswith(f"{django}.")
 
 
 @pytest.mark.parametrize("package", ["gossip", "gossipnode"])

@@ -230,8 +230,11 @@ def _read_output(process: Process, pipe: IO[bytes]) -> bytes:
             output += more
         if has_ended:
             # Keep reading in the background. If we closed the pipe, any remaining child of the
-            # program would be killed by SIGPIPE on its next write.
+            # program would be killed by SIGPIPE on its next write. Defer signals, because a thread
+            # that finishes at once is freed here, and Python ignores `SystemExit` in a finalizer.
+            release_signals = _hold_signals()
             threading.Thread(target=_forward, args=(pipe,), daemon=True).start()
+            release_signals()
             return output
     pipe.close()
     return output

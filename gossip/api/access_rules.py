@@ -26,7 +26,7 @@ from django.http import HttpRequest
 from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 
 from gossip.api import policies
-from gossip.api.exceptions import NeedsTokens, OriginRefused, OutOfScope
+from gossip.api.exceptions import ExposedWithoutTokens, NeedsTokens, OriginRefused, OutOfScope
 from gossip.api.scopes import require_unscoped, rights_of
 from gossip.conf import NodeSettings
 from gossip.conf.tokens import UNLIMITED, Right, Rights, tokens_file
@@ -165,7 +165,9 @@ def _tokenless_rights(request: HttpRequest, node: NodeSettings) -> Rights:
     if node.embedded and is_tested() and Client.of_request(request).is_local:
         return UNLIMITED
     if node.exposure:
-        raise NeedsTokens(f"This node serves nobody without a token, because {node.exposure}")
+        raise ExposedWithoutTokens(
+            f"This node serves nobody without a token, because {node.exposure}"
+        )
     raise NeedsTokens(
         "Without a token, this node serves only direct requests to localhost, in HTTP/1.1 or later"
     )

@@ -94,9 +94,15 @@ class OriginRefused(PermissionDenied):
 class NeedsTokens(PermissionDenied):
     """The node has no tokens, and doesn't serve this client without one."""
 
+    hint = "Set GOSSIP_API_TOKENS on the node, and send one of those tokens."
+
+
+class ExposedWithoutTokens(NeedsTokens):
+    """The node has no tokens and may be reachable from other machines, so it serves nobody."""
+
     hint = (
-        "Set GOSSIP_API_TOKENS on the node, and send one of those tokens. A standalone node without"
-        " a proxy can set GOSSIP_HTTP_ACCESS=local instead, to serve only its own machine."
+        f"{NeedsTokens.hint} A standalone node without a proxy can set GOSSIP_HTTP_ACCESS=local"
+        " instead, to serve only its own machine."
     )
 
 

@@ -86,7 +86,9 @@ def test_default_node_serves_own_machine_but_no_proxy(tmp_path, layout):
             assert http_statuses(web.port, proxy) == [403, 403, 200], name
             # A WebSocket can't use HTTP/1.0.
             assert name == "HTTP/1.0" or not can_join(web.port, proxy), name
-        assert b"HTTP/1.1 or later" in ask(web.port, b"GET /gossip/data HTTP/1.0\r\n\r\n").body
+        refusal = json.loads(ask(web.port, b"GET /gossip/data HTTP/1.0\r\n\r\n").body)
+        assert "HTTP/1.1 or later" in refusal["message"]
+        assert "GOSSIP_HTTP_ACCESS" not in refusal["hint"]
         assert http_statuses(web.port) == [200, 201, 200]
         assert can_join(web.port)
 

@@ -9,7 +9,7 @@ from tests.support.child_process import run_command
 LIKE_OLDER_PYTHON = """
 import runpy, sys
 sys.version_info = (3, 14, 0, "final", 0)
-# An older Python can't parse this package.
+# Python 3.13 and older can't parse this package.
 sys.modules["gossip"] = None
 """
 

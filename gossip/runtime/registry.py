@@ -94,6 +94,11 @@ def running() -> NodeHandle | None:
     return _lookup.registered or (None if _runs_itself else _lookup.fallback.running())
 
 
+def registered() -> NodeHandle | None:
+    """Return this process's registered or development node, without asking the `Fallback`."""
+    return _lookup.registered or _lookup.development
+
+
 def was_used() -> bool:
     """Whether `running` has been called in this process, or in its parent before a fork."""
     return _lookup.used

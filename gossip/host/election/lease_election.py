@@ -212,7 +212,6 @@ class LeaseElection:
         """
         settings = self._settings
         _log.info("taking_over", epoch=epoch)
-        self._outage.in_worker = True
         guard = LeaseGuard(
             self._lease,
             epoch,

@@ -1,6 +1,8 @@
 """Logs the outages of the node's Redis, in the same words for every part that uses it."""
 
 from gossip.conf import NodeSettings
+from gossip.runtime import registry
+from gossip.runtime.engine import Engine
 from gossip.utils.log import Outage
 from gossip.utils.redis_errors import explain, library_text
 
@@ -12,10 +14,9 @@ class RedisOutage(Outage):
     just logged. The field `error` has the library's own text, which a terminal doesn't show.
     """
 
-    def __init__(self, name: str, settings: NodeSettings, *, in_worker: bool = False) -> None:
+    def __init__(self, name: str, settings: NodeSettings) -> None:
         super().__init__(name)
         self._address, self._passwords = settings.redis_address, settings.redis_passwords
-        self.in_worker = in_worker
 
     def fail(self, error: BaseException) -> None:
         """Record an error from Redis, and log it if it is the first of this outage."""
@@ -24,7 +25,7 @@ class RedisOutage(Outage):
         cause, remedy = explain(error)
         effect = (
             "Reads and writes still work, but no standby can take over."
-            if self.in_worker
+            if isinstance(registry.registered(), Engine)
             else "Writes fail unless a worker is already running."
         )
         detail = f"Can't use Redis at {self._address} ({cause}). {effect} {remedy}"

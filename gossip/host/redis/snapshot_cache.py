@@ -59,7 +59,7 @@ async def publish_snapshots(
         return
     # Poll less often without Redis, because no other process reads the snapshot.
     poll = POLL_INTERVAL if settings.redis_url else LOCAL_POLL_INTERVAL
-    cache = _Cache(settings, in_worker=True)
+    cache = _Cache(settings)
     task = asyncio.create_task(_publish(cache, engine, in_doubt, poll), name="view")
     task.add_done_callback(report_failure)
     try:
@@ -129,10 +129,10 @@ async def poll_snapshots(settings: NodeSettings, node: RemoteNode) -> None:
 class _Cache:
     """Accesses the cached snapshot for a single task. Errors are logged instead of raised."""
 
-    def __init__(self, settings: NodeSettings, *, in_worker: bool = False) -> None:
+    def __init__(self, settings: NodeSettings) -> None:
         self._settings = settings
         self._backend: BaseCache | None = None
-        self._outage = RedisOutage("view", settings, in_worker=in_worker)
+        self._outage = RedisOutage("view", settings)
         self._unusable = Outage("view")
         """Reports errors that don't come from Redis, such as a snapshot that can't be decoded."""
         self._plain: object = None

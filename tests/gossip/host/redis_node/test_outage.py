@@ -13,6 +13,8 @@ from gossip.conf.backends import sentinel_options
 from gossip.conf.redis_url import parse_redis_url
 from gossip.host.redis.client import RedisUnavailable, redis_timeout
 from gossip.host.redis.outage import RedisOutage
+from gossip.runtime.engine import Engine
+from tests.support.fakes.runtime_fakes import EmptyPast, memory_components
 from tests.support.network.ports import free_ports
 
 
@@ -36,6 +38,17 @@ async def test_warning_has_cause_and_library_text(number, cause):
     event = await warning_for(RedisConnectionError(text))
     assert f"({cause}" in event["detail"]
     assert event["error"] == f"ConnectionError: {text}"
+
+
+async def test_warning_says_writes_work_only_while_process_runs_node():
+    engine = Engine(memory_components(EmptyPast()))
+    await engine.prepare()
+    await engine.begin()
+    try:
+        assert "writes still work" in (await warning_for(RedisConnectionError()))["detail"]
+    finally:
+        await engine.finish()
+    assert "Writes fail" in (await warning_for(RedisConnectionError()))["detail"]
 
 
 async def test_configured_passwords_are_hidden():

@@ -20,6 +20,7 @@ from itertools import count, pairwise
 from pathlib import Path
 from statistics import median
 
+from gossip.core.links import SETTLED_AGE
 from tests.long.benchmarks import many, three_nodes
 from tests.long.benchmarks.case import Unit
 from tests.long.benchmarks.contenders import watched
@@ -85,12 +86,19 @@ def compare_spreading(other: Path, size: int, rounds: int) -> None:
             return runner.run(many.write(watchers[nodes], next(turns), writes))
 
         def freeze(nodes: Cluster) -> Cost:
-            cost = runner.run(many.freeze(watchers[nodes]))
+            cost = runner.run(many.fail_last(watchers[nodes], signal.SIGSTOP))
             # The restart of the frozen node can make the others extend their timeouts.
             runner.run(asyncio.sleep(REST))
             return cost
 
+        def kill(nodes: Cluster) -> Cost:
+            # A node waits longer to reconnect if the connection that it lost was new.
+            runner.run(asyncio.sleep(SETTLED_AGE))
+            return runner.run(many.fail_last(watchers[nodes], signal.SIGKILL))
+
         _row("all suspect a frozen node", Unit.SECONDS, pair, freeze, rounds)
+        # This time includes a random delay before reconnecting, so it needs many samples.
+        _row("all suspect a killed node", Unit.MILLISECONDS, pair, kill, 4 * rounds)
         _row("a write is on all", Unit.MILLISECONDS, pair, write, 10 * rounds)
         in_a_row = partial(write, writes=many.IN_A_ROW)
         _row(f"{many.IN_A_ROW} writes in a row", Unit.SECONDS, pair, in_a_row, rounds)

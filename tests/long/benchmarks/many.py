@@ -294,14 +294,14 @@ async def _fail(
         return {kind: await system.reported(kind, name, others) - began for kind in kinds}
 
 
-async def freeze(ours: Gossipnode) -> Cost:
-    """Freeze the last node, and measure until all other nodes suspect it.
+async def fail_last(ours: Gossipnode, how: signal.Signals) -> Cost:
+    """Freeze or kill the last node, and measure until all other nodes suspect it.
 
-    The CPU time also covers the pause before the freeze, and the node's restart afterwards.
+    The CPU time also covers the pause before the signal, and the node's restart afterwards.
     """
     others = ours.nodes[:-1]
     before = sum(map(cpu, others))
-    times = await _fail(ours, len(others), signal.SIGSTOP)
+    times = await _fail(ours, len(others), how)
     return Cost(times["noticed"], sum(map(cpu, others)) - before)
 
 

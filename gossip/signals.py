@@ -29,6 +29,7 @@ from gossip import services
 from gossip.background import run_in_background
 from gossip.core.errors import GossipError
 from gossip.services import Change, ChangeKind, Gap, Message
+from gossip.services.cluster import ACTIVE, find_members
 from gossip.services.messages import skip_expired
 from gossip.services.reads import Listing, aslices_of, tombstone_if_expired
 
@@ -197,7 +198,7 @@ async def _send_current_state(kinds: set[ChangeKind], changes: services.Watch) -
 
 
 async def _send_members() -> None:
-    for view in await services.amembers("active"):
+    for view in await find_members(ACTIVE):
         await member_changed.asend_robust(
             None,
             node_id=view.record.node_id,

@@ -14,7 +14,7 @@ from drf_spectacular.utils import (
     OpenApiResponse,
     PolymorphicProxySerializer,
 )
-from rest_framework.serializers import CharField, ChoiceField, DictField
+from rest_framework.serializers import BooleanField, CharField, ChoiceField, DictField
 
 from devtools.openapi import bodies, events
 from devtools.openapi.bodies import ErrorSerializer, TrueField, success
@@ -292,7 +292,12 @@ OPERATIONS: Final = {
     ),
     "DELETE /gossip/tags/{name}": OperationSpec(
         "cluster",
-        _ok("Untagged", "This node does not have the tag any more", message=CharField())
+        _ok(
+            "Untagged",
+            "This node does not have the tag any more",
+            message=CharField(),
+            removed=BooleanField(help_text="False if this node had no such tag"),
+        )
         | {
             409: OpenApiResponse(
                 ErrorSerializer, "The tag is set in GOSSIP_TAGS, so it can't be removed"

@@ -12,7 +12,7 @@ from gossip.runtime.timers import instant
 from gossip.services.dispatch import read, readable_node, wait
 from gossip.services.validation import checked_iterable, checked_limit, checked_string
 
-_NO_KEY: Final = ""
+NO_KEY: Final = ""
 """A key that can't exist. It is read before a listing, to check that the node has caught up.
 
 Until the node has caught up with its cluster, reading a missing key raises `Unsure`.
@@ -386,25 +386,28 @@ async def _flatten(steps: AsyncIterator[list[Entry]]) -> AsyncIterator[Entry]:
 
 def _steps(node: NodeReader, wanted: Listing) -> AsyncIterator[list[Entry]]:
     """Return the chunks of a listing. Call this in the node's event loop, if it has one."""
-    if wanted.partial or node.peek(_NO_KEY)[0]:
+    if wanted.partial or node.peek(NO_KEY)[0]:
         steps = node.entries(wanted.prefix, wanted.after, live=not wanted.tombstones)
-        return _filtered(steps, wanted, instant().wall)
+        return _filtered(steps, wanted)
     return _steps_if_caught_up(node, wanted)
 
 
 async def _steps_if_caught_up(node: NodeReader, wanted: Listing) -> AsyncIterator[list[Entry]]:
     # Check that the node has caught up before listing. Otherwise it could catch up between the
     # listing and the check, and an incomplete listing would pass as complete.
-    await node.get(_NO_KEY)
+    await node.get(NO_KEY)
     async for step in _steps(node, wanted._replace(partial=True)):
         yield step
 
 
 async def _filtered(
-    steps: AsyncIterator[list[Entry]], wanted: Listing, now: int
+    steps: AsyncIterator[list[Entry]], wanted: Listing
 ) -> AsyncIterator[list[Entry]]:
     left, keeps_all = wanted.limit, wanted.tombstones or wanted.unfiltered
     async for step in steps:
+        # Read the clock after the chunk has arrived. If the node receives an entry that has already
+        # expired, it notifies no watcher, so a watcher that listed the entry would keep it forever.
+        now = instant().wall
         found = step if keeps_all else [entry for entry in step if entry.lasts(now)]
         if left is not None:
             found = found[:left]

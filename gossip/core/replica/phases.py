@@ -22,9 +22,8 @@ class Phase(Enum):
     """How far a node has progressed in obtaining its cluster's data.
 
     In the `catching_up` phases, a read of a missing key waits up to three seconds for the node to
-    catch up, and then fails with 503. In `PROVISIONAL` and `STALLED`, `/gossip/data` and
-    `/gossip/state` return what the node has, with a `Gossip-Stale` header. `services.get` still
-    raises for a missing key.
+    catch up, and then fails with 503. In `PROVISIONAL` and `STALLED`, it fails at once, but
+    `/gossip/state` and a bare `/gossip/data` return what the node has, marked as stale.
 
     Until the node has `caught_up`, it rejects conditional writes and writes with `copies="all"`. It
     also rejects the delete of a key that it doesn't have, although a provisional or stalled node
@@ -57,7 +56,7 @@ class Phase(Enum):
 
     @property
     def catching_up(self) -> bool:
-        """Whether `/gossip/data` and `/gossip/state` refuse reads of keys that we don't have yet.
+        """Whether `/gossip/data` and `/gossip/state` refuse to list the keys that we have so far.
 
         This is False in `PROVISIONAL` and `STALLED`, although the initial sync is unfinished. Those
         endpoints then respond with what the node has, and mark the response as stale.

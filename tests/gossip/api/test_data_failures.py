@@ -1,6 +1,6 @@
 """Responses of the HTTP API to a malformed batch, and to a node that can't answer in full."""
 
-from gossip.core.errors import Incomplete, Unavailable, WriteRefused
+from gossip.core.errors import Unavailable, WriteRefused
 from tests.gossip.api.event_clients import following
 
 
@@ -32,8 +32,3 @@ async def test_event_stream_ends_with_reason_if_node_fails_before_listing(fake):
     ended = await follower.finish()
     assert ended.kind == "end"
     assert ended.data["reason"] == "refused"
-
-
-async def test_key_is_reported_missing_if_initial_sync_has_stalled(client, fake):
-    fake.unavailable = Incomplete("behind", "the initial sync has stalled")
-    assert (await client.get("/gossip/data/k")).status_code == 404

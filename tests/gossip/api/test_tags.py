@@ -17,8 +17,9 @@ async def found(client: httpx.AsyncClient, query: str) -> list[str]:
 async def test_a_tag_is_set_and_removed(client: httpx.AsyncClient) -> None:
     assert (await client.put("/gossip/tags/role?ttl=15", json="signer")).status_code == 200
     assert (await client.get("/gossip/tags")).json()["tags"] == {"role": "signer"}
-    for _ in range(2):
-        assert (await client.delete("/gossip/tags/role")).status_code == 200
+    for removed, message in (True, "Tag 'role' removed"), (False, "This node had no tag 'role'"):
+        response = await client.delete("/gossip/tags/role")
+        assert response.json() == {"success": True, "message": message, "removed": removed}
     assert (await client.get("/gossip/tags")).json()["tags"] == {}
 
 

@@ -450,7 +450,7 @@ def test_import_time_read_does_not_break_commands_while_node_waits_for_cluster(
     machine.settings |= {"GOSSIP_BOOTSTRAP_PEERS": silent, "GOSSIP_FOUND_AFTER": "never"}
     machine.start()
     eventually(lambda: listens(machine.port) and "provisional" in str(machine.client.health()))
-    assert_only_loading_commands_get_the_default(machine, "Incomplete")
+    assert_only_loading_commands_get_the_default(machine, "Unsure")
     machine.stop()
     assert_only_loading_commands_get_the_default(machine, "Unavailable")
     machine.start()

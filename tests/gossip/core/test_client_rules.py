@@ -6,7 +6,7 @@ import pytest
 
 from gossip.core import client_rules
 from gossip.core.client_rules import plan_delete
-from gossip.core.errors import Incomplete, Unsure
+from gossip.core.errors import Unsure
 from gossip.core.events import KeyWrite
 from gossip.core.replica.conditions import Absent, AtVersion
 from gossip.core.replica.entries import Entry
@@ -32,6 +32,7 @@ def node(
         catching_up=catching_up,
         starting=starting,
         readiness_problem=None,
+        awaited="",
     )
 
 
@@ -42,12 +43,19 @@ def test_read_returns_value_during_initial_sync():
 @without_value
 def test_read_reports_absence_only_after_initial_sync(entry):
     assert client_rules.read(node(entry, caught_up=True), "k", NOW) is entry
-    with pytest.raises(Incomplete):
-        client_rules.read(node(entry), "k", NOW)
     for reason in ("behind", "damaged"):
         with pytest.raises(Unsure) as raised:
-            client_rules.read(node(entry, unsure=reason), "k", NOW)
+            client_rules.read(node(entry, unsure=reason, catching_up=True), "k", NOW)
         assert (type(raised.value), raised.value.reason) == (Unsure, reason)
+
+
+@without_value
+def test_node_that_stopped_waiting_for_initial_sync_reports_only_known_deletes(entry):
+    if entry is None:
+        with pytest.raises(Unsure):
+            client_rules.read(node(entry), "k", NOW)
+    else:
+        assert client_rules.read(node(entry), "k", NOW) is entry
 
 
 @without_value

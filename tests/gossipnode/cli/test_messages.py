@@ -3,12 +3,14 @@
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 
 from gossipnode.client import Client
 from tests.support.child_process import Process
 from tests.support.clients.cli_process import Ended, Script
+from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.shared_node import url
 from tests.support.waiting import DEADLINE
@@ -37,6 +39,18 @@ def test_tag_command_sets_and_prints_tags_and_members_filters_by_tag(
     assert watched.endswith("\tempty=,url=http://a/?b=c\n")
     assert script("members", "--tag", "url", "--tag", "empty=no").code == 3
     assert script("tag", "absent").code == 3
+
+
+def test_removing_tag_of_another_member_names_that_member(tmp_path: Path) -> None:
+    settings = {"NODE_ID": "holder", "GOSSIP_TAGS": "shop=open"}
+    with NodeProcess(free_port(), tmp_path / "holder", settings=settings) as holder:
+        settings = {"GOSSIP_BOOTSTRAP_PEERS": holder.url}
+        with NodeProcess(free_port(), tmp_path / "other", settings=settings) as other:
+            script = Script(url(other), tmp_path)
+            errors = "gossipnode: This node had no tag 'shop'. These members have it: holder.\n"
+            assert script("tag", "shop", "--delete") == (0, "", errors)
+            other.client.request("PUT", "/gossip/tags/shop", b'"open"')
+            assert script("tag", "shop", "--delete") == (0, "", "")
 
 
 def test_invalid_option_combinations_are_rejected(script: Script) -> None:

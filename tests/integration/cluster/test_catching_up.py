@@ -179,7 +179,7 @@ def test_empty_node_started_before_its_peer_does_not_overwrite_existing_key(make
     new = make(old)
     new.start()
     missing = first_answer(lambda: new.client.read("setting"))
-    assert (missing.status, missing.headers["Gossip-Stale"]) == (404, "provisional")
+    assert (missing.status, missing.headers["Gossip-Stale"]) == (503, "provisional")
     assert (create(new.client, "setting").status, new.client.is_ready()) == (503, False)
     new.client.set("own", 1)
     old.bring_up()

@@ -59,10 +59,7 @@ def check_copies(node: NodeProcess, directory: Path, key: str, *, by_url: bool) 
 
 
 def check_no_absence(node: NodeProcess, directory: Path) -> None:
-    """Check that the node accepts writes and serves its own keys, but fails for missing keys.
-
-    The exception is the HTTP API, which returns 404 with a `Gossip-Stale` header for a missing key.
-    """
+    """Check that the node accepts writes and serves its own keys, but fails for missing keys."""
     script = command(node, directory)
     assert script("set", "held", "here").code == 0
     assert script("get", "held").output == "here\n"
@@ -81,9 +78,10 @@ def check_no_absence(node: NodeProcess, directory: Path) -> None:
             "cache.touch('other')",
         ) * 2:
             assert "has not caught up" in str(site_shell(call)), call
-    missing = node.client.read("other")
-    assert (missing.status, missing.headers["Gossip-Stale"]) == (404, mark(node))
-    assert node.client.data("held") == {"held": "here"}
+    for path in "data/other", "data?prefix=", "data?limit=1", "data?after=a":
+        refused = node.client.get(f"/gossip/{path}")
+        assert (refused.status, refused.headers["Gossip-Stale"]) == (503, mark(node)), path
+    assert node.client.get("/gossip/data").json["data"]["held"] == "here"
     assert "held" in node.client.get("/gossip/state").json["state"]["data"]
     assert not node.client.is_ready()
 
@@ -105,6 +103,31 @@ def test_node_that_has_never_synced_does_not_claim_that_keys_do_not_exist(
     provisional: NodeProcess, tmp_path: Path
 ) -> None:
     check_no_absence(provisional, tmp_path)
+
+
+def test_node_that_has_never_synced_names_awaited_peer_instead_of_finding_no_member(
+    provisional: NodeProcess, tmp_path: Path
+) -> None:
+    for path in "peers?tag=shop", "peers?status=active", "peers?format=prometheus", "data/other":
+        refused = provisional.client.get(f"/gossip/{path}")
+        assert refused.status == 503, path
+        assert f"waiting for ws://127.0.0.1:{CLOSED}/ws" in refused.json["message"]
+        assert "first node needs no GOSSIP_BOOTSTRAP_PEERS" in refused.json["message"]
+    for path in "/gossip/peers", "/gossip/peers?status=all", "/p2p/peers":
+        assert provisional.client.get(path).status == 200, path
+    script = command(provisional, tmp_path)
+    assert script("members", "--tag", "shop").code == 5
+    removal = script("tag", "shop", "--delete")
+    assert (removal.code, removal.errors) == (0, "gossipnode: This node had no tag 'shop'.\n")
+    with shell(provisional) as site_shell:
+        eventually(lambda: site_shell("connect(), services.members()") == [True, []])
+        assert "is waiting for" in str(site_shell("services.members(tag='shop')"))
+
+
+def test_node_that_has_never_synced_reports_its_own_delete(provisional: NodeProcess) -> None:
+    provisional.client.set("held", 1)
+    assert provisional.client.delete("held").status == 200
+    assert provisional.client.read("held").status == 404
 
 
 def test_export_and_backup_report_failure_on_node_that_has_never_synced(

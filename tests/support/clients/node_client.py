@@ -104,7 +104,8 @@ class Client:
 
     def data(self, prefix: str = "") -> dict[str, Any]:
         """All keys with this prefix, with their values."""
-        data: dict[str, Any] = self.get(f"/gossip/data?prefix={quote(prefix)}").json["data"]
+        query = f"?prefix={quote(prefix)}" if prefix else ""
+        data: dict[str, Any] = self.get(f"/gossip/data{query}").json["data"]
         return data
 
     def state(self) -> dict[str, Any]:

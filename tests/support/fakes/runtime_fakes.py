@@ -83,6 +83,7 @@ class ScriptedNode:
         return not self.catching_up
 
     complete = caught_up
+    awaited = ""
 
     @property
     def readiness_problem(self) -> str | None:

@@ -114,7 +114,7 @@ groups:
           action: Give all nodes a cluster key, and then remove GOSSIP_ADMISSION (see docs/operating/cluster-keys.md). Until then, allow access to the port only from a trusted network.
 
       - alert: GossipTrouble
-        expr: gossip_health_reason{kind!~"catching-up|clock|damaged|journal|lost|offline|quota|standby|starting|stopping"} == 1
+        expr: gossip_health_reason{kind!~"catching-up|clock|damaged|journal|lost|offline|quota|standby|starting|stopping|suspected"} == 1
         for: 2m
         labels: {severity: warning}
         annotations:

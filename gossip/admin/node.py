@@ -74,7 +74,6 @@ def _health(health: services.Health, url: Callable[[str], str]) -> Iterator[tupl
     yield "Status", format_html("{} {}", badge(health.status), head.text)
     reasons = [(reason, texts.explain_reason(reason)) for reason in health.reasons]
     # Also explain the summary next to the status, unless one of the health reasons already does.
-    # For example, a suspected member appears in the summary but not in `health.reasons`.
     if all(explanation.name != head.word.name for _, explanation in reasons):
         reasons.insert(0, ("", head.word))
     for reason, explanation in reasons:

@@ -36,10 +36,9 @@ async def test_health_response_includes_status_peer_counts_and_gossip_statistics
     ("members", "reasons", "status"),
     [
         ([], (), "isolated"),
-        (["suspected", "inactive"], (), "isolated"),
+        (["inactive"], (), "isolated"),
         ([], ("clock",), "isolated"),
         (["active"], (), "healthy"),
-        (["active", "suspected"], (), "healthy"),
         (["active", "inactive", "inactive"], (), "healthy"),
         (["active"], ("clock",), "degraded"),
         ([], ("worker: none answers",), "degraded"),
@@ -61,14 +60,23 @@ async def test_health_status_depends_on_member_statuses_and_reported_problems(
     assert answer.json()["health"]["reasons"] == list(reasons)
 
 
-async def test_health_is_degraded_if_more_members_are_suspected_than_active(
-    client: httpx.AsyncClient, fake: FakeNode
+@pytest.mark.parametrize(
+    ("members", "status", "who"),
+    [
+        (["active", "active", "suspected"], "degraded", "1 member is"),
+        (["active", "suspected", "suspected"], "degraded", "2 members are"),
+        (["suspected", "inactive"], "isolated", "1 member is"),
+    ],
+)
+async def test_health_reports_suspected_members(
+    client: httpx.AsyncClient, fake: FakeNode, members: list[str], status: str, who: str
 ) -> None:
-    for number, member in enumerate(["active", "suspected", "suspected"]):
+    for number, member in enumerate(members):
         fake.know(f"0x{number}", member)
     health = (await client.get("/gossip/health")).json()["health"]
-    assert health["status"] == "degraded"
-    assert health["reasons"] == ["suspected: 2 members, against 1 active"]
+    assert health["status"] == status
+    assert health["reasons"] == [f"suspected: {who} not responding"]
+    assert (await client.get("/readyz")).status_code == 200
 
 
 async def test_peer_totals_omit_lost_members(client: httpx.AsyncClient, fake: FakeNode) -> None:

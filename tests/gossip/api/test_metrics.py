@@ -75,7 +75,7 @@ async def test_the_metrics_count_members_keys_reasons_and_refusals(
     assert found["gossip_members", "inactive"] == 0
     assert found["gossip_members", "lost"] == 1
     assert found["gossip_members_linked", "none"] == 1
-    assert (found["gossip_keys", ""], found["gossip_health_reasons", ""]) == (1, 1)
+    assert (found["gossip_keys", ""], found["gossip_health_reasons", ""]) == (1, 2)
     assert found["gossip_refused_total", "json"] == 3
 
 

@@ -8,6 +8,7 @@ encoding, so reads accept both forms.
 
 import json
 from collections.abc import Hashable, Iterable, Mapping
+from contextvars import ContextVar
 from copy import deepcopy
 from typing import Any, Final
 
@@ -30,6 +31,12 @@ _ALIAS: Final = "gossip"
 _ENCODED: Final = '{"__type__"'
 """The prefix that identifies a string as the output of constance's `codecs.dumps`."""
 
+_read_as_none = ContextVar[str | None]("read_as_none", default=None)
+"""The setting for which `get()` has just returned None, until the `set()` that follows.
+
+If a setting's default is None, constance writes that default after every read that finds no value.
+Only the preceding `get()` distinguishes that write from an assignment by the site.
+"""
 _log = get_logger()
 
 
@@ -95,7 +102,9 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
         """Return the value of a setting, or its default."""
         # Return the default for a missing key. If we returned None, constance would write the
         # default, and could overwrite a value that hasn't been replicated to this node yet.
-        return self.mget([key]).get(key, _default(key))
+        value = self._value(key)
+        _read_as_none.set(key if value is None else None)
+        return value
 
     def set(self, key: str, value: Any) -> None:
         """Write the value of a setting, and send `config_updated` in this process.
@@ -104,12 +113,14 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
             EntryFault: The value is too large, or constance wouldn't be able to decode it.
             TypeError: Constance can't encode the value's type.
         """
-        old = self.get(key)
-        # Don't overwrite None with None. If a setting's default is None, constance tries to write
-        # that default on every read.
-        if old is None and value is None:
+        if value is None and _read_as_none.get() == key:
+            _read_as_none.set(None)
             return
-        name = CONSTANCE_PREFIX + key
+        old, name = self._value(key), CONSTANCE_PREFIX + key
+        if old is None and value is None:
+            # Store a tombstone, because a value may still be on its way from another node.
+            _cache().delete(name)
+            return
         try:
             _cache().set(name, _to_store(key, value), None)
         except services.EntryFault as fault:
@@ -132,6 +143,9 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
 
     async def aset(self, key: str, value: Any) -> None:
         await sync_to_async(self.set)(key, value)
+
+    def _value(self, key: str) -> Any:
+        return self.mget([key]).get(key, _default(key))
 
     def _decoded(self, key: str, data: Any) -> Any:
         """Convert a stored value to the setting's Python value. Returns None if it is invalid."""

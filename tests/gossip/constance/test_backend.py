@@ -120,7 +120,37 @@ def test_manual_script_converts_old_values_without_storing_defaults(config, monk
 def test_reading_unset_setting_does_not_store_default(config: Any) -> None:
     for key, (default, _) in VALUES.items():
         assert getattr(config, key) == default
-    assert list(services.entries()) == []
+    assert list(services.slices(tombstones=True)) == []
+
+
+def test_assigning_none_to_unset_setting_stores_tombstone(config: Any) -> None:
+    assert config.NOTE is None
+    config.NOTE = None
+    [[tombstone]] = services.slices(tombstones=True)
+    assert (tombstone.key, tombstone.deleted) == ("constance/NOTE", True)
+
+
+async def test_async_assignment_of_none_stores_tombstone_but_read_does_not(config: Any) -> None:
+    assert await config.NOTE is None
+    assert (await services.aoverview()).total == 0
+    await config.aset("NOTE", None)
+    assert (await services.aoverview()).total == 1
+
+
+def test_value_that_arrives_during_read_of_unset_setting_survives(
+    config: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    get = config._backend.get
+
+    def get_and_receive(key: str) -> object:
+        monkeypatch.setattr(config._backend, "get", get)
+        value = get(key)
+        services.set("constance/NOTE", "from another node")
+        return value
+
+    monkeypatch.setattr(config._backend, "get", get_and_receive)
+    assert config.NOTE is None
+    assert config.NOTE == "from another node"
 
 
 @dataclass

@@ -29,7 +29,6 @@ _WARNINGS = frozenset(
         NoticeKind.FETCH_FAILED,
         NoticeKind.NOT_ADMITTED,
         NoticeKind.OLD_KEYS_SPREAD,
-        NoticeKind.TOMBSTONE_SKIPPED,
         NoticeKind.NOT_HANDED_OVER,
     }
 )

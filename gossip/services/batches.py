@@ -108,8 +108,9 @@ def batch(writes: Iterable[Write], *, copies: Copies | None = None) -> list[Entr
     Once you have read one of the writes on the local node, later reads see the others too. However,
     a listing that is already in progress may include only part of the batch.
 
-    Once the node has caught up, an unconditional delete of a missing key isn't an error. It
-    normally removes a value that was just set on another node and hasn't arrived yet.
+    Once the node has caught up, an unconditional delete of a missing key isn't an error. It stores
+    a tombstone, which normally removes a value that was just set on another node and hasn't arrived
+    yet. If the quota has no room for that tombstone, the whole batch is rejected.
 
     In async code, use `abatch` instead.
 

@@ -15,12 +15,6 @@ from gossip.core.effects import NoticeKind
 from gossip.core.events import Copies
 from gossip.core.health import kind_of
 
-_SKIP_WARNING_INTERVAL = 60.0
-"""The minimum seconds between a node's warnings that it had no room to store a tombstone.
-
-The checker therefore lets one warning excuse further skipped tombstones for this long.
-"""
-
 
 class Observation(msgspec.Struct, eq=False, repr_omit_defaults=True):
     """Something that happened at a node."""
@@ -63,8 +57,7 @@ class WriteCompleted(Observation):
     not_found: bool = False
     """Whether the node accepted this delete but found no value (404 or `UnknownKey`).
 
-    An unconditional delete must still store a tombstone, unless `ClientHistory.may_skip_tombstone`
-    allows the node to skip it.
+    An unconditional delete must still store a tombstone.
     """
 
 
@@ -179,8 +172,6 @@ class ClientHistory:
 
     def __init__(self) -> None:
         self.records: list[Observation] = []
-        self._skip_warnings: dict[str, list[float]] = {}
-        """For each node, the times at which it warned that it had no room to store a tombstone."""
         self._lasting: dict[tuple[str, FaultKind], list[InjectedFault]] = {}
 
     def add(self, record: Observation) -> None:
@@ -190,20 +181,6 @@ class ClientHistory:
             self._lasting.setdefault((record.node, record.kind), []).append(record)
         elif isinstance(record, ProcessStarted):
             self.end(record.at, record.node, FaultKind.KILLED, FaultKind.STOPPED)
-        elif isinstance(record, Logged) and record.kind is NoticeKind.TOMBSTONE_SKIPPED:
-            self._skip_warnings.setdefault(record.node, []).append(record.at)
-
-    def may_skip_tombstone(self, delete: WriteInvoked, answered_at: float) -> bool:
-        """Return whether the node was allowed to store no tombstone for a delete of a missing key.
-
-        A node may skip the tombstone if tombstones already use too much of its quota. It must have
-        logged a warning during the request or the minute before it. If the client asked for several
-        copies, the node must reject the delete instead.
-        """
-        return delete.copies == 1 and any(
-            delete.at - _SKIP_WARNING_INTERVAL <= warned_at <= answered_at
-            for warned_at in self._skip_warnings.get(delete.node, ())
-        )
 
     def end(self, at: float, node: str, *kinds: FaultKind) -> None:
         """Set the end time of this node's ongoing faults of these kinds."""

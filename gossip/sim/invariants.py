@@ -58,14 +58,8 @@ class Ledger:
             self.asked.setdefault(request.key, set()).add(request.value)
         return RequestId(self._last)
 
-    def answer(
-        self, host: str, reply: Reply, read: Lookup, disk: Disk, *, warned: bool = False
-    ) -> None:
-        """Record a reply, and raise `InvariantBroken` if it violates a guarantee.
-
-        `warned` means that the node logged that it has no room for tombstones. A delete of a
-        missing key then doesn't have to store one. See `ClientHistory.may_skip_tombstone`.
-        """
+    def answer(self, host: str, reply: Reply, read: Lookup, disk: Disk) -> None:
+        """Record a reply, and raise `InvariantBroken` if it violates a guarantee."""
         asked, batch = self._open.pop(reply.request, (None, ()))
         if asked != host:
             raise InvariantBroken(f"{host} replied twice, or when it was not asked: {reply!r}")
@@ -86,27 +80,19 @@ class Ledger:
             self._acknowledge(entry)
         for request in batch:
             if request.key not in answered and not request.conditional:
-                self._check_tombstone(request, read, disk, required=not warned)
+                self._check_tombstone(request, read, disk)
 
     def _acknowledge(self, entry: Entry) -> None:
         if entry.supersedes(self.acknowledged.get(entry.key)):
             self.acknowledged[entry.key] = entry
 
-    def _check_tombstone(
-        self, delete: Request, read: Lookup, disk: Disk, *, required: bool
-    ) -> None:
-        """Check the disk after a client deleted a key that the node didn't have.
-
-        If `required`, the disk must now have a tombstone or a newer entry for the key.
-        """
+    def _check_tombstone(self, delete: Request, read: Lookup, disk: Disk) -> None:
+        """Check that the delete of a missing key left a tombstone or a newer entry on the disk."""
         stored = disk.entries.get(delete.key)
         if stored is None or (delete.before and stored.version <= delete.before.version):
-            _require(not required, "A delete stored no tombstone for a missing key", delete)
-        else:
-            _require(
-                _covers(read(stored.key), stored), "An acknowledged write isn't visible", stored
-            )
-            self._acknowledge(stored)
+            raise InvariantBroken(f"A delete stored no tombstone for a missing key: {delete!r}")
+        _require(_covers(read(stored.key), stored), "An acknowledged write isn't visible", stored)
+        self._acknowledge(stored)
 
     def _check(self, request: Request, entry: Entry, read: Lookup, disk: Disk) -> None:
         same = (entry.key, entry.raw) == (request.key, request.value)

@@ -13,7 +13,7 @@ from gossip.sim.network import Network
 from gossip.sim.scheduler import Scheduler
 from gossip.sim.trace import Trace
 
-_JUDGED = (NoticeKind.OLD_KEYS_SPREAD, NoticeKind.NOT_HANDED_OVER, NoticeKind.TOMBSTONE_SKIPPED)
+_JUDGED = (NoticeKind.OLD_KEYS_SPREAD, NoticeKind.NOT_HANDED_OVER)
 
 
 class Noticed(msgspec.Struct, frozen=True):

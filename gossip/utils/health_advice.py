@@ -259,6 +259,14 @@ REASONS = (
         "Correct the listed line. The node reloads the file automatically.",
     ),
     Explanation(
+        "tombstones",
+        "Deletes are filling the storage quota",
+        "Records of recent deletes (tombstones) use at least 30% of the quota. At 40%, deleting a"
+        " key that this node doesn't have fails with HTTP 507.",
+        "Raise GOSSIP_MAX_STATE_BYTES on all nodes, or delete fewer keys. If your site invalidates"
+        " many keys in GossipCache, move them to another cache backend.",
+    ),
+    Explanation(
         "unencrypted",
         "Some connections are not encrypted",
         "Anyone on the network between this node and the listed members can read and modify their"

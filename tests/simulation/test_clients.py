@@ -1,13 +1,10 @@
 """The simulated clients wait like real ones, and their history reveals a lost delete."""
 
 import pytest
-from msgspec.structs import replace
 
 from gossip.core.client_rules import SYNC_WAIT_TIMEOUT
-from gossip.core.effects import NoticeKind
-from gossip.core.events import KeyWrite, WriteRequested
-from gossip.core.node import Node
-from gossip.core.replica.quota import Quota
+from gossip.core.events import KeyWrite
+from gossip.core.replica.local_writes import LocalWrites
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 from gossip.sim.history import WriteCompleted
@@ -40,15 +37,7 @@ def responses(cluster: Cluster) -> list[WriteCompleted]:
 @pytest.fixture
 def no_tombstones_for_missing_keys(monkeypatch: pytest.MonkeyPatch) -> None:
     """Make the nodes silently skip the tombstone of every missing key."""
-    handle = Node.handle
-
-    def handle_without_tombstones(node, event, now):
-        if isinstance(event, WriteRequested):
-            writes = tuple(replace(write, tombstone_absent=False) for write in event.writes)
-            event = replace(event, writes=writes)
-        return handle(node, event, now)
-
-    monkeypatch.setattr(Node, "handle", handle_without_tombstones)
+    monkeypatch.setattr(LocalWrites, "_add_missing_key", lambda *args: None)
 
 
 def test_delete_wins_over_earlier_write_that_has_not_reached_the_node_yet() -> None:
@@ -83,17 +72,7 @@ def test_random_workload_stays_consistent_when_quota_has_no_room_for_tombstones(
     fill = (Write("n000", f"never set/{number}", None) for number in range(100))
     operations = (*copies, *fill, Load(2.0), Run(40.0), *LOAD_DURING_PARTITION)
     cluster = scenario(operations, max_state_bytes=100_000, max_state_is_default=False).run()
-    assert cluster.notices(NoticeKind.TOMBSTONE_SKIPPED)
-    assert ("quota" in cluster.world.ledger.refused) == bool(copies)
-
-
-def test_checker_detects_tombstone_skipped_without_warning(monkeypatch: pytest.MonkeyPatch) -> None:
-    full = scenario(DELETE_BEFORE_KEY_ARRIVES, max_state_bytes=1_000, max_state_is_default=False)
-    assert full.run().visible("key", b"1")
-    monkeypatch.setattr(Quota, "warn_of_skipped_tombstone", lambda *args: None)
-    monkeypatch.setattr(Ledger, "_check_tombstone", lambda *args, **kwargs: None)
-    with pytest.raises(InvariantBroken, match="back: 'key'"):
-        full.run()
+    assert "quota" in cluster.world.ledger.refused
 
 
 def test_random_load_includes_every_kind_of_delete() -> None:

@@ -107,33 +107,10 @@ class TestDeletesOfMissingKeys:
     ) -> None:
         assert only_on_a().not_found("b", conditional=True).read("ab", None).found() == {"lost"}
 
-    @pytest.mark.parametrize("value", [None, b"1"])
-    @pytest.mark.parametrize("age", [0, 59])
-    def test_delete_may_be_lost_after_quota_warning(self, age: int, value: bytes | None) -> None:
-        tale = only_on_a().logs("b", NoticeKind.TOMBSTONE_SKIPPED).wait(age).not_found("b")
-        assert tale.read("ab", value).found() == set()
-
-    @pytest.mark.parametrize(("node", "age", "copies"), [("a", 0, 1), ("b", 61, 1), ("b", 0, 2)])
-    def test_unrelated_quota_warning_does_not_excuse_lost_delete(
-        self, node: str, age: int, copies: int
-    ) -> None:
-        tale = only_on_a().logs(node, NoticeKind.TOMBSTONE_SKIPPED).wait(age)
-        assert "back" in tale.not_found("b", copies=copies).read("ab", b"1").found()
-
-    def test_lost_delete_is_reported_if_quota_warning_came_only_later(self) -> None:
-        tale = only_on_a().not_found("b").wait(1).logs("b", NoticeKind.TOMBSTONE_SKIPPED)
-        assert tale.read("ab", b"1").found() == {"back"}
-
-    def test_lost_delete_of_existing_key_is_reported_despite_quota_warning(self) -> None:
-        tale = spread().logs("b", NoticeKind.TOMBSTONE_SKIPPED).write("b", None)
-        assert tale.read("ab", b"1").found() == {"back"}
-
-    @pytest.mark.parametrize(("copies", "found"), [(1, {"quota"}), (2, set())])
-    def test_quota_may_refuse_a_delete_only_if_it_asks_for_several_copies(
-        self, copies: int, found: set[str]
-    ) -> None:
-        tale = Tale()
-        asked = WriteInvoked(tale.now, "a", "k", None, copies=copies)
+    @pytest.mark.parametrize(("tale", "found"), [(spread, {"quota"}), (Tale, set())])
+    def test_quota_may_refuse_only_delete_of_missing_key(self, tale, found: set[str]) -> None:
+        tale = tale()
+        asked = WriteInvoked(tale.now, "a", "k", None)
         tale.history.add(asked)
         assert tale.answer(asked, "quota").found() == found
 

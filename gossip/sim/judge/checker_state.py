@@ -51,7 +51,6 @@ class CheckerState:
 
     def __init__(self, history: ClientHistory, *, quota: int, slack: float) -> None:
         self.quota, self.slack = quota, slack
-        self._history = history
         self.faults = Faults(history.records)
         self.now = 0.0
         self.writes: dict[str, KeyWrites] = defaultdict(KeyWrites)
@@ -127,11 +126,7 @@ class CheckerState:
             case WriteInvoked():
                 writes = self.writes[record.key]
                 bit = 1 << len(writes.all)
-                completed = self._completions.get(record)
-                may_skip = completed is not None and self._history.may_skip_tombstone(
-                    record, completed.at
-                )
-                write = TrackedWrite(record, completed, bit, self.faults, may_skip=may_skip)
+                write = TrackedWrite(record, self._completions.get(record), bit, self.faults)
                 writes.add(write, self.memories[node][record.key].now, self.slack)
                 writes.from_the_future |= record.at < self._floor
                 self.write_of[record] = write

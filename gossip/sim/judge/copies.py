@@ -86,7 +86,7 @@ class CopyChecker:
             state.find(
                 "copies", invoked.node, invoked.key, f"only {completed.copies} of {wanted} copies"
             )
-        if state.write_of[invoked].excused:
+        if state.write_of[invoked].refused:
             return
         knowledge = state.write_of[invoked].knowledge
         self._promises.append(

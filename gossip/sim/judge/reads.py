@@ -17,9 +17,7 @@ The kinds of finding are:
     quota      A node stores far more than its quota, or wrongly rejected a delete because of it.
 
 A delete that reported "not found" counts as an acknowledged write, so returning an earlier value
-afterwards is reported as `back`. There are two exceptions: a conditional delete must write nothing,
-and a node may skip the tombstone if it warns that it has no room
-(`ClientHistory.may_skip_tombstone`).
+afterwards is reported as `back`. The exception is a conditional delete, which must write nothing.
 
 Once a restarted node is ready, it must know the writes that all of its peers knew, provided that
 a bootstrap peer with all the data could respond, that the node was ready within `COMPARE_TIMEOUT`,
@@ -48,7 +46,7 @@ from gossip.sim.history import (
     WriteCompleted,
     WriteInvoked,
 )
-from gossip.sim.judge.checker_state import INCOMPLETE, CheckerState, is_complete
+from gossip.sim.judge.checker_state import CheckerState, is_complete
 from gossip.sim.judge.faults import DOWN, EXIT_TIMEOUT
 from gossip.sim.judge.writes import Knowledge, TrackedWrite
 
@@ -164,7 +162,7 @@ class ReadChecker:
         state, invoked = self._state, write.invoked
         for each in self._batches.get(invoked.batch, [write]) if node == invoked.node else [write]:
             key = each.invoked.key
-            if each is write or not (each.excused or state.may_have_lost(node, key, invoked.at)):
+            if each is write or not (each.refused or state.may_have_lost(node, key, invoked.at)):
                 memory = state.memories[node][key]
                 memory.gain(state.now, each.knowledge, durable=durable)
                 memory.damaged = memory.inherited = False
@@ -321,7 +319,7 @@ class ReadChecker:
                     self._claims[rival] = known.plus(write.knowledge)
         if completed.not_found:
             self._check_not_found(write, before_delete)
-        if write.excused:
+        if write.refused:
             return
         self._learn(node, write, durable=True)
         for member in completed.members if completed.confirmed else ():
@@ -332,17 +330,13 @@ class ReadChecker:
         """Report a violation if the node wrongly rejected a batch of deletes as over quota.
 
         Deleting keys that the node has must not fail because of the quota. Deleting a missing key
-        needs room for a new tombstone, and a node without that room must normally skip the
-        tombstone. The node may reject such a delete if the client asked for several copies, or if
-        the node reported that its data is incomplete.
+        needs room for a new tombstone, so the node may reject that.
         """
         state, node = self._state, write.invoked.node
         batch = [each.invoked for each in self._batches.get(write.invoked.batch, [write])]
         if any(each.value is not None for each in batch):
             return
-        has_all = all(state.values[node].get(each.key) is not None for each in batch)
-        must_skip = write.invoked.copies == 1 and write.invoked.stale not in INCOMPLETE
-        if has_all or must_skip:
+        if all(state.values[node].get(each.key) is not None for each in batch):
             state.find("quota", node, write.invoked.key, "the quota caused a delete to be rejected")
 
     def _check_not_found(self, delete: TrackedWrite, knowledge: Knowledge) -> None:

@@ -53,13 +53,7 @@ class TrackedWrite:
     """One write with its outcome."""
 
     def __init__(
-        self,
-        invoked: WriteInvoked,
-        completed: WriteCompleted | None,
-        bit: int,
-        faults: Faults,
-        *,
-        may_skip: bool,
+        self, invoked: WriteInvoked, completed: WriteCompleted | None, bit: int, faults: Faults
     ) -> None:
         self.invoked = invoked
         self.bit = bit
@@ -70,14 +64,9 @@ class TrackedWrite:
         )
         """Whether the response means that nothing was written. That includes a conditional delete
         that found no value."""
-        self.excused = not_found and (invoked.conditional or may_skip)
-        """Whether this delete found no value and was allowed to store no tombstone.
-
-        That applies if the delete was conditional, or if the node warned that it had no room.
-        """
         self.acknowledged = inf
         """When the node acknowledged the write, or infinity if the write may have had no effect."""
-        if completed is not None and not (self.refused or self.excused):
+        if completed is not None and not self.refused:
             self.acknowledged = completed.at
         self.made_by = self.acknowledged
         """An upper bound on when the write was stored, used to work out when its TTL must end."""

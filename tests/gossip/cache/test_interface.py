@@ -17,6 +17,7 @@ from django.utils.safestring import SafeString
 
 from gossip import services
 from gossip.cache import GossipCache, writes
+from gossip.core.replica import quota
 from tests.support.waiting import eventually
 
 MISSING = object()
@@ -184,12 +185,26 @@ def test_delete_returns_whether_key_existed(cache: Any) -> None:
     assert (cache.delete("k"), cache.delete("k")) == (True, False)
 
 
-def test_deleting_missing_keys_writes_no_tombstones(cache: Any) -> None:
-    cache.delete("a")
+def test_deleting_missing_keys_writes_tombstones(cache: Any) -> None:
+    assert cache.delete("a") is False
     cache.delete_many(["b", "c"])
     cache.set("d", 1, timeout=0)
     cache.set_many({"e": 1}, timeout=0)
-    assert list(services.slices(tombstones=True)) == []
+    assert cache.touch("f", 0) is False
+    stored = [entry for part in services.slices(tombstones=True) for entry in part]
+    assert [(entry.key, entry.deleted) for entry in stored] == [(key, True) for key in "abcdef"]
+
+
+def test_keys_with_values_are_deleted_even_if_quota_refuses_missing_keys(
+    cache: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(quota, "_FOR_MISSING_KEYS", 0)
+    cache.set_many({"first": 1, "last": 2, "kept": 3})
+    with pytest.raises(services.WriteRefused, match="the delete of 'missing' can't be stored"):
+        cache.delete("missing")
+    with pytest.raises(services.WriteRefused, match="the delete of '0' can't be stored"):
+        cache.delete_many(["first", *map(str, range(BATCH)), "last"])
+    assert state() == {"kept": 3}
 
 
 def test_set_many_accepts_more_than_one_megabyte(cache: Any) -> None:

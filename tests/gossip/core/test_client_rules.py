@@ -77,7 +77,7 @@ def test_delete_of_live_damaged_or_rejected_key_keeps_condition(found):
 
 @without_value
 def test_delete_of_key_without_value_writes_tombstone_only_if_unconditional(entry):
-    assert plan_delete("k", None, entry, NOW).tombstone_absent
+    assert plan_delete("k", None, entry, NOW).skip_absent
     assert plan_delete("k", AtVersion(1), entry, NOW) is None
 
 

@@ -53,17 +53,24 @@ def test_delete_takes_effect_even_if_node_has_not_received_the_key_yet(proxied) 
     assert writer.data() == deleter.data() == {"conditional": 1, "kept": 1}
 
 
-def test_deleting_missing_key_logs_warning_if_quota_has_no_room_for_tombstone(
+def test_every_api_refuses_delete_of_missing_key_if_quota_has_no_room_for_tombstone(
     tmp_path: Path,
 ) -> None:
     with Cluster(tmp_path, 2, settings={"GOSSIP_MAX_STATE_BYTES": "1100000"}) as cluster:
-        node = cluster.nodes[0]
-        writes = [{"key": f"{number:04}", "delete": True} for number in range(1_000)]
+        client = cluster.clients[0]
+        client.set("held", 1)
+        # Exactly 873 of these tombstones fit in 40% of the quota.
+        writes = [{"key": f"{number:04}", "delete": True} for number in range(873)]
         body = json.dumps({"writes": writes}).encode()
-        assert node.client.request("POST", "/gossip/batch", body).status == 200
+        assert client.request("POST", "/gossip/batch", body).status == 200
+        health = client.request("GET", "/gossip/health").json["health"]
+        assert health["status"] == "degraded"
+        assert any(reason.startswith("tombstones: ") for reason in health["reasons"])
 
-        assert node.client.delete("missing").status == 404
-        refused = node.client.request("DELETE", "/gossip/data/missing?copies=2")
+        refused = client.delete("missing")
         assert (refused.status, refused.json["reason"]) == (507, "quota")
-        node.stop()
-    assert node.output.read_text().count("level=warning event=tombstone_skipped") == 1
+        assert client.request("DELETE", "/v1/kv/missing").status == 507
+        writes = [{"key": key, "delete": True} for key in ("held", "missing")]
+        body = json.dumps({"writes": writes}).encode()
+        assert client.request("POST", "/gossip/batch", body).status == 507
+        assert client.delete("held").status == 200

@@ -38,6 +38,8 @@ CASES: dict[str, tuple[dict[str, float | str], int, list[str]]] = {
     "behind": ({'gossip_health_reason{kind="behind"}': 1}, 5, ["GossipTrouble"]),
     "redis": ({'gossip_health_reason{kind="redis"}': 1}, 5, ["GossipTrouble"]),
     "differs": ({'gossip_health_reason{kind="differs"}': 1}, 5, ["GossipTrouble"]),
+    "suspected": ({'gossip_health_reason{kind="suspected"}': 1}, 5, []),
+    "tombstones": ({'gossip_health_reason{kind="tombstones"}': 1}, 5, ["GossipTrouble"]),
     "three crashes": ({"gossip_recent_crashes": 3}, 5, []),
     "worker crash loop": ({"gossip_recent_crashes": "1 2 3 4 stale"}, 5, ["GossipNodeRestarting"]),
     "Daphne crash loop": ({SERVER % 1: "1+1x4", SERVER % 2: 1}, 5, ["GossipNodeRestarting"]),

@@ -220,7 +220,7 @@ class FakeNode:
         if write.skip_absent and self._is_absent(write.key):
             if self.catching_up:
                 raise WriteRefused("behind", "this node is catching up", write.key)
-            if not write.tombstone_absent:
+            if write.only_if is not None:
                 return None
         version = NOW if stored is None else max(NOW, stored.version + 2)
         expires_at = None if write.lifetime is None else NOW + write.lifetime

@@ -19,7 +19,7 @@ def sets(*keys: str) -> list[KeyWrite]:
 
 
 def delete(key: str) -> KeyWrite:
-    return KeyWrite(key, None, skip_absent=True)
+    return KeyWrite.delete(key)
 
 
 def refusal(subject: Subject, *writes: KeyWrite | Entry) -> tuple[str | None, str | None]:
@@ -32,13 +32,12 @@ def refusal(subject: Subject, *writes: KeyWrite | Entry) -> tuple[str | None, st
 def test_batch_is_committed_and_becomes_visible_atomically() -> None:
     subject = mesh()
     subject.hold(entry("gone"))
-    request, [commit] = subject.begin_batch(*sets("b", "a"), delete("gone"), delete("never"))
+    request, [commit] = subject.begin_batch(*sets("b", "a"), delete("gone"))
     assert [each.key for each in subject.node.entries()] == ["gone"]
     effects = subject.commit(request)
     assert [reply.entries for reply in replies(effects)] == [commit.entries]
     assert shown(effects) == [("b", b"1"), ("a", b"1"), ("gone", None)]
     assert pushed(effects, 1) == ["b", "a", "gone"]
-    assert subject.node.get("never") is None
 
 
 def test_one_failed_condition_rejects_whole_batch() -> None:
@@ -52,7 +51,7 @@ def test_one_failed_condition_rejects_whole_batch() -> None:
 def test_delete_of_missing_key_still_checks_condition() -> None:
     doomed = KeyWrite("k", None, AtVersion(4), skip_absent=True)
     assert refusal(Subject(), doomed) == ("condition", "k")
-    assert refusal(Subject(), delete("k")) == (None, None)
+    assert refusal(Subject(), KeyWrite.delete("k", Absent())) == (None, None)
 
 
 def test_write_conditions_take_pending_batch_into_account_but_not_failed_batch() -> None:

@@ -17,6 +17,7 @@ from gossip.core.events import (
 )
 from gossip.core.limits import Limits
 from gossip.core.members.member import Verdict
+from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW
 from tests.gossip.core.replica.confirmed_writes import (
@@ -184,7 +185,7 @@ def test_memory_for_writes_awaiting_copies_is_limited_and_released_when_writes_f
 
 @pytest.mark.parametrize(
     ("held", "unchanged"),
-    [(entry("k", 5), entry("k", 4)), (entry("k", 5, None), KeyWrite("k", None, skip_absent=True))],
+    [(entry("k", 5), entry("k", 4)), (entry("k", 5, None), KeyWrite.delete("k", Absent()))],
 )
 def test_write_that_changes_nothing_still_makes_requested_copies_of_existing_entry(
     held: Entry, unchanged: Entry | KeyWrite
@@ -201,7 +202,7 @@ def test_write_that_changes_nothing_still_makes_requested_copies_of_existing_ent
 
 def test_delete_requiring_copies_is_confirmed_even_if_key_does_not_exist() -> None:
     subject = cluster(1)
-    asked = write(subject, 2, KeyWrite("k", None, skip_absent=True))
+    asked = write(subject, 2, KeyWrite.delete("k", Absent()))
     assert outcome(answer(subject, 1, asked)) == (2, True)
 
 

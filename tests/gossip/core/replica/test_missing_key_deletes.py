@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.effects import Effect, Notice, NoticeKind, StoreEntry
+from gossip.core.effects import Effect, StoreEntry
 from gossip.core.events import KeyWrite, Started
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
@@ -26,9 +26,9 @@ def committed_keys(effects: list[Effect]) -> str:
     return "".join(each.key for each in commits(effects))
 
 
-def warnings(effects: list[Effect]) -> list[Notice]:
-    notices = [each for each in effects if isinstance(each, Notice)]
-    return [each for each in notices if each.kind is NoticeKind.TOMBSTONE_SKIPPED]
+def refusals(effects: list[Effect]) -> list[tuple[str | None, str | None]]:
+    assert commits(effects) == []
+    return [(reply.refused, reply.key) for reply in replies(effects)]
 
 
 @pytest.mark.parametrize(
@@ -47,13 +47,8 @@ def test_delete_of_missing_key_beats_earlier_write_that_arrives_later(held) -> N
     assert subject.value("k") is None
 
 
-@pytest.mark.parametrize(
-    "delete",
-    [KeyWrite.delete("k", Absent()), KeyWrite("k", None, skip_absent=True)],
-    ids=["conditional", "cache"],
-)
-def test_conditional_delete_and_cache_delete_write_no_tombstone_for_missing_key(delete) -> None:
-    effects = written(Subject(), delete)
+def test_conditional_delete_writes_no_tombstone_for_missing_key() -> None:
+    effects = written(Subject(), KeyWrite.delete("k", Absent()))
     assert [(reply.refused, reply.entries) for reply in replies(effects)] == [(None, ())]
     assert commits(effects) == []
 
@@ -87,7 +82,8 @@ def test_delete_of_damaged_key_notifies_watchers() -> None:
 
 def test_deletes_of_missing_keys_do_not_reduce_quota_available_for_values() -> None:
     subject = Subject(max_state_bytes=QUOTA)
-    assert committed_keys(written(subject, *deletes("abcdefghijklmnopqrstuvwxyz"))) == "abcdefgh"
+    assert committed_keys(written(subject, *deletes("abcdefgh"))) == "abcdefgh"
+    assert refusals(written(subject, *deletes("i"))) == [("quota", "i")]
     values = [KeyWrite(key, b"1") for key in "ABCDEFGHIJKLMNOPQRST"]
     assert len(committed_keys(written(subject, *values))) == 20
 
@@ -95,7 +91,7 @@ def test_deletes_of_missing_keys_do_not_reduce_quota_available_for_values() -> N
 def test_uncommitted_tombstones_reserve_quota_and_failed_commit_releases_it() -> None:
     subject = Subject(max_state_bytes=QUOTA)
     request, _ = subject.begin_batch(*deletes("abcdefg"))
-    assert committed_keys(written(subject, *deletes("xy"))) == "x"
+    assert refusals(written(subject, *deletes("xy"))) == [("quota", "y")]
     subject.fail(request)
     assert committed_keys(written(subject, *deletes("yz"))) == "yz"
 
@@ -104,19 +100,17 @@ def test_known_keys_are_deleted_when_tombstone_limit_is_reached() -> None:
     subject = Subject(max_state_bytes=QUOTA)
     subject.hold(entry("v"))
     written(subject, *deletes("abcdefgh"))
-    assert committed_keys(written(subject, *deletes("avz"))) == "av"
+    assert committed_keys(written(subject, *deletes("av"))) == "av"
 
 
-def test_warning_that_quota_has_no_room_for_tombstone_is_logged_once_per_minute() -> None:
+def test_health_warns_before_deletes_of_missing_keys_are_refused() -> None:
     subject = Subject(max_state_bytes=QUOTA)
-    assert warnings(written(subject, *deletes("abcdefgh"))) == []
-    [warning] = warnings(written(subject, *deletes("x")))
-    assert warning.subject == "x"
-    assert "GOSSIP_MAX_STATE_BYTES" in warning.detail
-    subject.wait(59)
-    assert warnings(written(subject, *deletes("y"))) == []
-    subject.wait(2)
-    assert [each.subject for each in warnings(written(subject, *deletes("z")))] == ["z"]
+    written(subject, *deletes("abcdef"))
+    assert subject.node.overview(subject.now).reasons == ()
+    written(subject, *deletes("g"))
+    [reason] = subject.node.overview(subject.now).reasons
+    assert reason.startswith("tombstones: Remembered deletes use 35% of GOSSIP_MAX_STATE_BYTES")
+    assert committed_keys(written(subject, *deletes("h"))) == "h"
 
 
 def test_delete_of_missing_key_is_copied_to_peer_but_reports_nothing_deleted() -> None:
@@ -127,14 +121,12 @@ def test_delete_of_missing_key_is_copied_to_peer_but_reports_nothing_deleted() -
     assert (reply.entries, reply.copies, reply.confirmed) == ((), 2, True)
 
 
-@pytest.mark.parametrize("copies", [2, "all"])
-def test_batch_requiring_copies_is_refused_if_quota_has_no_room_for_its_tombstone(copies) -> None:
+@pytest.mark.parametrize("copies", [1, 2, "all"])
+def test_whole_batch_is_refused_if_quota_has_no_room_for_its_tombstone(copies) -> None:
     subject = cluster(1, max_state_bytes=QUOTA)
     written(subject, *deletes("abcdefgh"))
     effects = ask(subject, copies, KeyWrite("v", b"1"), KeyWrite.delete("x"))
-    assert [(reply.refused, reply.key) for reply in replies(effects)] == [("quota", "x")]
-    assert commits(effects) == []
-    assert warnings(effects) == []
+    assert refusals(effects) == [("quota", "x")]
 
 
 def test_delete_of_missing_key_owned_by_another_node_writes_no_tombstone() -> None:

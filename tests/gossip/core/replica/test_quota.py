@@ -7,6 +7,7 @@ import pytest
 from gossip.core.context import Context
 from gossip.core.errors import WriteRefused
 from gossip.core.events import Instant
+from gossip.core.health import by_kind
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.quota import Quota
 from gossip.core.replica.state import StateMap
@@ -83,8 +84,8 @@ def test_restarted_node_remembers_quota_rejections_only_if_initial_sync_had_fini
 def test_health_warns_at_80_percent_of_quota(
     context: Context, values: int, tombstones: int
 ) -> None:
-    assert not list(filled(context, values - 1, tombstones).reasons())
-    assert "80%" in next(filled(context, values, tombstones).reasons())
+    assert "quota" not in by_kind(filled(context, values - 1, tombstones).reasons())
+    assert "80%" in by_kind(filled(context, values, tombstones).reasons())["quota"]
 
 
 def test_missing_entries_flag_from_before_restart_clears_when_peer_has_same_data(

@@ -303,7 +303,7 @@ async def test_list_of_departed_members_is_empty_on_new_node(node: NodeInterface
 
 
 async def test_batch_is_atomic_and_error_includes_failing_key(node: NodeInterface) -> None:
-    nothing = KeyWrite("nothing", None, skip_absent=True)
+    nothing = KeyWrite.delete("nothing", Absent())
     b, a = (
         await node.batch([KeyWrite("b", b"1"), nothing, KeyWrite("a", b"2", Absent(), 60_000)])
     ).result

@@ -103,8 +103,6 @@ spec:
                   fieldPath: metadata.namespace
             - name: GOSSIP_NODE_NAME
               value: $(POD)
-            - name: PUBLIC_URL
-              value: http://$(POD).gossip-peers.$(NAMESPACE).svc:3001
             - name: GOSSIP_PUBLIC_URL
               value: ws://$(POD).gossip-peers.$(NAMESPACE).svc:3001/ws
             - name: GOSSIP_MAX_STATE_BYTES

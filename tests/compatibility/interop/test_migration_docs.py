@@ -58,7 +58,7 @@ class MixedCluster:
 
     async def _start(self, given: dict[str, str]) -> None:
         """Start a native node with these variables, first stopping any legacy node on its port."""
-        match = re.search(r"//(node\d)\.", given["PUBLIC_URL"])
+        match = re.search(r"//(node\d)\.", given["GOSSIP_PUBLIC_URL"])
         assert match is not None
         name = match[1]
         if name in self.legacy:
@@ -66,7 +66,7 @@ class MixedCluster:
         # The manual's nodes listen on all interfaces. Drop `HOST` so that this node listens only on
         # loopback.
         assert given.pop("HOST") == "0.0.0.0"
-        assert given["PUBLIC_URL"].endswith(":" + given.pop("PORT", "3001"))
+        assert given["GOSSIP_PUBLIC_URL"].endswith(f":{given.pop('PORT', 3001)}/ws")
         settings = SETTINGS | {key: self._shell.localize(value) for key, value in given.items()}
         node = NodeProcess(self._ports[name], self._directory / name, settings=settings)
         await self._stack.enter_async_context(running(node))

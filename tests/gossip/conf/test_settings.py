@@ -395,6 +395,32 @@ def test_gossip_public_url_none_is_parsed_as_none() -> None:
     assert settings(GOSSIP_PUBLIC_URL="none").gossip_public_url is None
 
 
+@pytest.mark.parametrize(
+    ("environ", "announced"),
+    [
+        ({"PORT": "3002"}, "http://localhost:3002"),
+        ({"GOSSIP_TLS_CERT_FILE": "a"}, "https://localhost:3001"),
+        ({"GOSSIP_PUBLIC_URL": "none"}, "http://localhost:3001"),
+        ({"GOSSIP_PUBLIC_URL": "ws://10.0.0.1:3001/ws"}, "http://10.0.0.1:3001"),
+        ({"GOSSIP_PUBLIC_URL": "ws://[2001:db8::1]:3001/ws"}, "http://[2001:db8::1]:3001"),
+        ({"GOSSIP_PUBLIC_URL": "wss://ws.example/ws/a/ws"}, "https://ws.example/ws/a"),
+        ({"GOSSIP_PUBLIC_URL": "wss://a/ws", "GOSSIP_TLS_CERT_FILE": "a"}, "https://a"),
+        ({"GOSSIP_PUBLIC_URL": "ws://a/ws", "PUBLIC_URL": "https://b/c"}, "https://b/c"),
+        (
+            {"GOSSIP_PUBLIC_URL": "ws://a/ws", "PUBLIC_URL": "http://localhost:3001"},
+            "http://localhost:3001",
+        ),
+    ],
+)
+def test_announced_http_url_defaults_to_address_of_gossip_public_url(environ, announced):
+    assert settings(**environ).core("id", "key").api_endpoint == announced
+
+
+def test_gossip_public_url_changes_neither_own_origin_nor_path_prefix():
+    node = settings(GOSSIP_PUBLIC_URL="wss://node.example/node1/ws")
+    assert (node.public_origin, node.path_prefix) == ("http://localhost:3001", "")
+
+
 def test_bootstrap_peers_exclude_own_url_and_duplicates() -> None:
     node = settings(
         GOSSIP_PUBLIC_URL="ws://me.example/ws",
@@ -737,7 +763,11 @@ def test_network_reachable_node_warns_if_it_advertises_localhost_urls() -> None:
     assert [warning.split()[0] for warning in settings(**exposed).warnings] == ["PUBLIC_URL"]
     exposed["GOSSIP_CLUSTER_KEYS_FILE"] = "keys"
     names = [warning.split()[0] for warning in settings(**exposed).warnings]
-    assert names == ["GOSSIP_PUBLIC_URL", "PUBLIC_URL"]
+    assert names == ["GOSSIP_PUBLIC_URL"]
+    exposed["GOSSIP_PUBLIC_URL"] = "ws://n/ws"
+    assert settings(**exposed).warnings == ()
+    for public in {"PUBLIC_URL": "http://localhost"}, {"GOSSIP_PUBLIC_URL": "none"}:
+        assert [it.split()[0] for it in settings(**exposed | public).warnings] == ["PUBLIC_URL"]
     exposed |= {"PUBLIC_URL": "http://n", "GOSSIP_PUBLIC_URL": "none"}
     assert settings(**exposed).warnings == ()
 

@@ -16,10 +16,13 @@ its bootstrap peers. The first matching case applies:
    this has lasted for `found_after`.
 
 A bootstrap URL counts as connected only if it has the same address as the `GOSSIP_PUBLIC_URL` of a
-peer or of this node. Any other URL that answers is ambiguous, because it may resolve to several
-nodes, and any of those may have the data. It counts as silent if the operator has set
-`found_after`, or if this node has been in contact with a cluster's data before. In that last case,
-the node waits without becoming provisional.
+peer or of this node. If there are several bootstrap URLs, a host name that answers and has never
+resolved to anything but that address counts too, unless another of the URLs resolves to it.
+
+Any other URL that answers is ambiguous, because it may resolve to several nodes, and any of those
+may have the data. It counts as silent if the operator has set `found_after`, or if this node has
+been in contact with a cluster's data before. In that last case, the node waits without becoming
+provisional.
 
 Each node includes its reason for waiting in its root hash, so that its peers wait too. If a peer
 reports that it is in case 1, 2, 5 or 6, that case also applies to this node.

@@ -68,10 +68,14 @@ def place(url: str) -> Place:
     return Place(parts.scheme, host, parts.port or _DEFAULT_PORTS[parts.scheme], parts.path)
 
 
-def normalize_node_url(url: str) -> Place:
-    """Normalize a URL like `place`, and also treat `127.0.0.1` and `::1` as `localhost`."""
+def normalize_node_url(url: str, host: str = "") -> Place:
+    """Normalize a URL like `place`, and also treat `127.0.0.1` and `::1` as `localhost`.
+
+    If `host` is given, it replaces the URL's own host.
+    """
     found = place(url)
-    return found._replace(host="localhost") if found.host in ("127.0.0.1", "::1") else found
+    host = host or found.host
+    return found._replace(host="localhost" if host in ("127.0.0.1", "::1") else host)
 
 
 def without_final_dot(url: str) -> str:

@@ -5,6 +5,7 @@ import contextlib
 import http
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from ipaddress import ip_network
 from typing import Any
 
 import pytest
@@ -63,6 +64,29 @@ async def refusal(effect: Dial) -> DialRefused:
         await WebsocketDialer(Resolver())(effect, hub)
     assert hub.links == []
     return refused.value
+
+
+@pytest.mark.parametrize(
+    ("addresses", "expected"),
+    [
+        (["127.0.0.1"], "127.0.0.1"),
+        (["127.0.0.1", "127.0.0.2"], None),
+        (["127.0.0.1", "127.0.0.3"], None),
+    ],
+    ids=["one", "several", "one of two is denied"],
+)
+async def test_link_reports_address_only_if_name_has_no_other(addresses, expected):
+    async def look_up(host):
+        return addresses
+
+    async def close(connection):
+        await connection.close()
+
+    hub = Listening()
+    dialer = WebsocketDialer(Resolver(deny=[ip_network("127.0.0.3")], look_up=look_up))
+    async with peer(close) as port:
+        await dialer(dial(f"ws://peer1:{port}/ws"), hub)
+    assert [link.only_address for link in hub.links] == [expected]
 
 
 async def test_connection_carries_frames_in_both_directions() -> None:

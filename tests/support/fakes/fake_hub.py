@@ -11,6 +11,7 @@ class Link:
         self.dialed = dialed
         self.remote_is_loopback = remote_is_loopback
         self.tls = False
+        self.only_address: str | None = None
         self.frames: list[str | bytes] = []
         self.codes: list[int | None] = []
 
@@ -40,7 +41,9 @@ class Listening:
         dialed: str | None = None,
         remote_is_loopback: bool = False,
         tls: bool = False,
+        only_address: str | None = None,
     ) -> OpenLink:
         self.links.append(self.link_type(wire, dialed, remote_is_loopback))
         self.links[-1].tls = tls
+        self.links[-1].only_address = only_address
         return self.links[-1]

@@ -141,7 +141,7 @@ def test_deletes_free_quota_while_tombstones_stay_for_grace_period() -> None:
 
     first = fill("first")
     write_all(cluster, "n000", first, None)
-    assert (len(first), words(host)) == (196, [])
+    assert (len(first), words(host)) == (196, ["tombstones"])
     second = fill("second")
     assert len(second) == 98
     assert "196 remembered deletes" in reasons(host)[0]

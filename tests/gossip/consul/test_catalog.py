@@ -198,3 +198,25 @@ async def test_service_query_wakes_when_node_loses_contact_with_majority_of_clus
     fake.stale = "minority"
     cluster.put("b", "suspected")
     assert await hosts(shop) == ["a"]
+
+
+async def test_service_queries_ignore_case_but_peer_queries_do_not(client, fake):
+    fake.know("0xa", tags={"OrderService": "a:80", "orderservice.tags": "v1"})
+    fake.know("0xb", tags={"orderservice": "b:80", "OrderService.tags": "v2"})
+    found = (await client.get("/v1/catalog/service/ORDERSERVICE")).json()
+    assert [(each["ServiceName"], each["ServiceTags"]) for each in found] == [
+        ("OrderService", ["v1"]),
+        ("orderservice", ["v2"]),
+    ]
+    peers = (await client.get("/gossip/peers?tag=orderservice")).text
+    assert ("a:80" in peers, "b:80" in peers) == (False, True)
+
+
+async def test_blocking_service_query_ignores_case(client, fake):
+    cluster = Cluster(client, fake)
+    appears = await cluster.wait_for("shop")
+    cluster.put("a", Shop="a:80")
+    assert await hosts(appears) == ["a"]
+    disappears = await cluster.wait_for("shop")
+    cluster.put("a")
+    assert await hosts(disappears) == []

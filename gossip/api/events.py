@@ -105,7 +105,8 @@ async def stream(
     now = asyncio.get_running_loop().time
     async with services.watch(kinds=kinds, prefix=prefix, key=key, after=after) as watch:
         lists = current and not watch.resumed
-        yield await _opening_events(watch, after, lists=lists)
+        readable = rights.within("read", key or prefix) if kinds & _DATA_KINDS else []
+        yield await _opening(watch, after, readable, lists=lists)
         try:
             with scopes.while_valid(rights, watch):
                 if lists:
@@ -142,7 +143,7 @@ def comment(*, beats: bool = False) -> bytes:
     return text + event("heartbeat", {"stale": stale or None}) if beats else text
 
 
-async def _opening_events(watch: Watch, after: str | None, *, lists: bool) -> bytes:
+async def _opening(watch: Watch, after: str | None, readable: list[str], *, lists: bool) -> bytes:
     now = await services.aoverview()
     if lists:
         _listing_mark()
@@ -150,7 +151,7 @@ async def _opening_events(watch: Watch, after: str | None, *, lists: bool) -> by
     # If the existing entries will be sent next, use an empty event ID, which clears the last ID
     # that an `EventSource` remembers. A client that is disconnected before it has all the entries
     # then starts again instead of resuming.
-    opened = event("hello", payload, "" if lists else watch.start)
+    opened = event("hello", payload | {"readable": readable}, "" if lists else watch.start)
     if after is None or watch.resumed:
         return opened
     message = "Events may be missing: read everything again"

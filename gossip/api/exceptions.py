@@ -1,5 +1,6 @@
 """Maps exceptions to error responses: one JSON format, and an HTTP status for each error."""
 
+from collections.abc import Sequence
 from typing import Any, ClassVar, cast
 
 from django.core.exceptions import RequestDataTooBig, TooManyFieldsSent
@@ -76,13 +77,19 @@ class BodyTooLarge(APIException):
 
 
 class OutOfScope(PermissionDenied):
-    """The token's scope doesn't allow the request. `key` is the forbidden key, if there is one."""
+    """The token's scope doesn't allow the request.
+
+    `key` is the forbidden key, if there is one. If the request needs all keys with a prefix,
+    `prefixes` lists the longer prefixes that would work.
+    """
 
     hint = "Ask the node's operator for a token that allows this request."
 
-    def __init__(self, detail: str, key: str | None = None) -> None:
+    def __init__(self, detail: str, key: str | None = None, prefixes: Sequence[str] = ()) -> None:
         super().__init__(detail)
-        self.key = key
+        self.key, self.prefixes = key, prefixes
+        if prefixes:
+            self.hint = f"Use the prefix {' or '.join(map(repr, prefixes))}, or another token."
 
 
 class OriginRefused(PermissionDenied):
@@ -174,6 +181,8 @@ def _fields(error: Exception) -> dict[str, object]:
     for kind, reason in _BY_CLASS.items():
         if isinstance(error, kind):
             fields["reason"] = reason
+    if isinstance(error, OutOfScope) and error.prefixes:
+        fields["prefixes"] = error.prefixes
     if isinstance(error, UnknownKey):
         fields["effect"] = error.effect
     return fields

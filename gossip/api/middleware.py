@@ -43,7 +43,8 @@ CORS_HEADERS = {
         "Authorization, Content-Type, If-Match, If-None-Match, Last-Event-ID, X-Consul-Token"
     ),
     "Access-Control-Expose-Headers": (
-        f"Age, ETag, Expires-At, {STALE}, Retry-After, X-Consul-Index"
+        f"Age, ETag, Expires-At, {STALE}, Retry-After, X-Consul-Index,"
+        " X-Consul-Results-Filtered-By-ACLs"
     ),
     # Seconds for which a browser may remember a preflight. Chrome's upper bound is 7200.
     "Access-Control-Max-Age": "600",

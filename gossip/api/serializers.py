@@ -118,7 +118,7 @@ class PageQuerySerializer(QueryParamsSerializer):
 
 class ExportQuerySerializer(QueryParamsSerializer):
     prefix = TextParameter(help_text="Return only keys with this prefix")
-    partial = FlagParameter(help_text="Export even if the node is missing some keys")  # type: ignore[assignment]  # DRF moves fields out of the class
+    partial = FlagParameter(help_text="Export even if keys are missing or can't be read")  # type: ignore[assignment]  # DRF moves fields out of the class
 
 
 class StreamQuerySerializer(QueryParamsSerializer):

@@ -61,6 +61,8 @@ class KvView(QueryView):
         if self.is_one_key:
             require_right(request, "read", services.checked_key(self.key))
         response = await super().get(request, **path)
+        if not rights_of(request).allows("read", self.key):
+            response["X-Consul-Results-Filtered-By-ACLs"] = "true"
         if "raw" in request.GET and self.is_one_key and response.status_code == 200:
             for name, value in RAW.items():
                 response[name] = value
@@ -85,10 +87,12 @@ class KvView(QueryView):
             if isinstance(only_if, All):
                 # The version in `cas` may arrive after this read, with a value of another type.
                 only_if = All((*only_if.parts, AtVersion(entry.version) if entry else Absent()))
-        value = msgspec.Raw(value_to_store(text, entry.raw if entry else None))
+        value = msgspec.Raw(value_to_store(self.key, text, entry.raw if entry else None))
         return await _written(services.aset(self.key, value, only_if=only_if))
 
     async def delete(self, request: Request, **_path: str) -> HttpResponseBase:
+        if "recurse" in request.GET:
+            scopes.require_whole(rights_of(request), "write", self.key)
         require_right(request, "write", self.key)
         only_if = _condition(request)
         if "recurse" in request.GET and only_if is not None:

@@ -86,7 +86,7 @@ class ImportPlan:
         if not self.merges:
             if held.lasts(self._began):
                 self.note_value(entry.key)
-                if self.keeps_types:
+                if self.keeps_types and self.options.overwrite:
                     self.keep_type(entry, held.raw)
             return
         if entry.ties(held):
@@ -158,7 +158,7 @@ class ImportPlan:
 
     def keep_type(self, entry: Entry, current: bytes | None) -> None:
         """Choose the type of a Consul value, given the JSON that its key has on the node."""
-        self.spool.set_value(entry.key, value_to_store(entry.data, current))
+        self.spool.set_value(entry.key, value_to_store(entry.key, entry.data, current))
 
     def note_damaged(self, key: str) -> None:
         """Handle a key that is corrupt on the node: skip it, unless `--overwrite` is set.

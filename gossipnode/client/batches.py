@@ -162,6 +162,9 @@ class PrefixDeletion:
         self._dry_run = dry_run
         self._listed: list[Write] = []
         self._next_page: Call[KeyPage] | None = page(checked_prefix(prefix))
+        self.check = check([json_text(checked_prefix(prefix))])
+        """The request that fails unless the token may write every key with the prefix."""
+        self._is_checked = False
         self.call: Call[Any] | None = self._next_page
         """The next request; None at the end."""
 
@@ -186,16 +189,20 @@ class PrefixDeletion:
         if self.call is None and self._unconfirmed is not None:
             raise self._unconfirmed
 
-    def take(self, result: KeyPage | list[Change]) -> None:
+    def take(self, result: KeyPage | Checked | list[Change]) -> None:
         """Process the result of `call`, and set `call` to the next request."""
-        if not isinstance(result, KeyPage):
-            self._note_deleted(sum(bool(change.version) for change in result))
-        elif self._dry_run:
+        if isinstance(result, Checked):
+            self._is_checked = True
+        elif isinstance(result, KeyPage):
             self._next_page = result.next
-            self.count += len(result.entries())
+            # A token's scope can shrink between two pages, so check a scoped token after each.
+            self._is_checked &= result.readable is None
+            if self._dry_run:
+                self.count += len(result.entries())
+            else:
+                self._listed += [Write(entry.key, delete=True) for entry in result.entries()]
         else:
-            self._next_page = result.next
-            self._listed += [Write(entry.key, delete=True) for entry in result.entries()]
+            self._note_deleted(sum(bool(change.version) for change in result))
         self._plan_next_call()
 
     def _note_deleted(self, count: int) -> None:
@@ -204,7 +211,9 @@ class PrefixDeletion:
         del self._listed[: len(self._in_flight)]
 
     def _plan_next_call(self) -> None:
-        if self._listed and (self._next_page is None or len(self._listed) >= MAX_KEYS):
+        if not self._is_checked:
+            self.call = self.check
+        elif self._listed and (self._next_page is None or len(self._listed) >= MAX_KEYS):
             self._in_flight = next(in_batches(self._listed))
             self.call = batch(self._in_flight, self._copies)
         else:

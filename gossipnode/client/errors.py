@@ -47,7 +47,13 @@ class Refused(ClientError):
 
     Usually the token is missing or invalid, or doesn't give access to this key, topic or tag. A
     node also refuses to send messages if other nodes can't authenticate its ID.
+
+    Attributes:
+        prefixes: The prefixes that would work, if an export or a delete by prefix was refused
+            because the token covers only some of the keys. Otherwise, it is empty.
     """
+
+    prefixes: tuple[str, ...] = ()
 
 
 class StateFull(Refused):

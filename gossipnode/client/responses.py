@@ -222,6 +222,8 @@ def _error(response: httpx.Response, payload: dict[str, Any]) -> ClientError:
             error.effect = "unknown"
     if isinstance(key := payload.get("key"), str):
         error.key = key
+    if isinstance(error, Refused) and isinstance(prefixes := payload.get("prefixes"), list):
+        error.prefixes = tuple(map(str, prefixes))
     error.reason = error.reason or reason
     return with_hint(error, hint) if isinstance(hint, str) and error.hint is None else error
 

@@ -43,6 +43,7 @@ from gossipnode.client.endpoints import (
     page,
     roster,
 )
+from gossipnode.client.errors import Refused, with_hint
 from gossipnode.client.models import Change, Member
 from gossipnode.client.sse import ServerSentEvent
 
@@ -262,6 +263,19 @@ class WatchTarget[T](ABC):
         """The request to send before processing more of the stream, if any."""
         self.is_small = True
         """Whether the last listing of the watched keys or members needed only one request."""
+        self.readable: list[str] = []
+        """The watched prefixes that the token may read, or an empty list if they aren't known."""
+
+    def note_scope(self, hello: dict[str, Any]) -> bool:
+        """Record the token's scope, and return True if it is unchanged.
+
+        Raises `Refused` if the token has lost access to some of the watched keys.
+        """
+        before, self.readable = self.readable, hello.get("readable", self.readable)
+        if lost := [each for each in before if not each.startswith(tuple(self.readable))]:
+            error = Refused(f"The token may no longer read all keys that start with {lost[0]!r}.")
+            raise with_hint(error, "Restore the token's scope, or start the watch again.")
+        return bool(self.readable == before)
 
     @abstractmethod
     def begin_reading(self, node: int) -> None:

@@ -29,6 +29,7 @@ async def test_stream_starts_with_hello_event_with_node_id_and_event_id(fake: Fa
         "nodeId": ME.node_id,
         "startedAt": "2026-11-22T06:03:21.824Z",
         "resumed": False,
+        "readable": [""],
     }
 
 

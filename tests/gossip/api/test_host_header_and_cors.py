@@ -109,7 +109,10 @@ async def test_allowed_origin_gets_cors_headers(
     answer = await client.get(path, headers={"Origin": APP})
     assert answer.headers["Access-Control-Allow-Origin"] == APP
     exposed = answer.headers["Access-Control-Expose-Headers"]
-    assert exposed == ("Age, ETag, Expires-At, Gossip-Stale, Retry-After, X-Consul-Index")
+    assert exposed == (
+        "Age, ETag, Expires-At, Gossip-Stale, Retry-After, X-Consul-Index,"
+        " X-Consul-Results-Filtered-By-ACLs"
+    )
     assert answer.headers["Vary"] == "Origin"
 
 

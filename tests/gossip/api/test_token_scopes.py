@@ -137,8 +137,35 @@ def test_scope_prefix_ending_in_star_logs_warning_on_load_and_reload(
     assert warned == [["[shop] flags/*"], ["[web] *"]]
 
 
-async def test_an_export_has_and_counts_only_the_keys_of_the_scope(shop: httpx.AsyncClient) -> None:
-    text = (await shop.get("/gossip/export")).text
+@pytest.mark.parametrize(
+    ("method", "path", "prefixes"),
+    [
+        ("GET", "/gossip/export", ["b/", "d/", "f/"]),
+        ("GET", "/gossip/export?prefix=b", ["b/"]),
+        ("DELETE", "/v1/kv/f?recurse", ["f/"]),
+    ],
+)
+async def test_export_or_delete_of_partly_covered_prefix_names_usable_prefixes(
+    shop, fake, method, path, prefixes
+):
+    refused = await shop.request(method, path)
+    assert (refused.status_code, refused.json()["prefixes"]) == (403, prefixes)
+    assert all(prefix in refused.json()["hint"] for prefix in prefixes)
+    assert len(await fake.held()) == len(KEYS)
+
+
+@pytest.mark.parametrize(
+    ("path", "header"),
+    [("?keys", "true"), ("b?recurse", "true"), ("b/?recurse", None), ("b/1", None)],
+)
+async def test_consul_listing_says_when_scope_filters_it(shop, path, header):
+    response = await shop.get(f"/v1/kv/{path}")
+    assert response.status_code == 200
+    assert response.headers.get("X-Consul-Results-Filtered-By-ACLs") == header
+
+
+async def test_partial_export_has_and_counts_only_keys_in_scope(shop: httpx.AsyncClient) -> None:
+    text = (await shop.get("/gossip/export?partial=true")).text
     assert [key for key in KEYS if key in text] == ["b/1", "b/2", "d/1", "f/1"]
     assert text.endswith('{"entries":4}\n')
 

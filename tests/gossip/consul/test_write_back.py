@@ -35,9 +35,6 @@ async def test_writing_back_keeps_value(
         (Entry("k", 5, b"false"), b"off", b'"off"'),
         (Entry("k", 5, b"false"), b"", b'""'),
         (Entry("k", 5, b"false"), b'"a"', rb'"\"a\""'),
-        (Entry("k", 5, b"1"), b"1.10", b'"1.10"'),
-        (Entry("k", 5, b"1"), b"2\n", rb'"2\n"'),
-        (Entry("k", 5, b"1"), b"9007199254740993", b'"9007199254740993"'),
         (Entry("k", 5, None), b"2", b'"2"'),
         (Entry("k", 5, b"1", expires_at=6), b"2", b'"2"'),
     ],
@@ -86,3 +83,23 @@ async def test_cas_fails_if_its_version_arrives_after_type_was_chosen(
     fake.gate.set()
     assert (await writing).json() is False
     assert await values(fake) == [b"false"]
+
+
+@pytest.mark.parametrize(
+    ("body", "advice"),
+    [
+        (b"false\n", ": false"),
+        (b'{"rate": 2}', ': {"rate":2}'),
+        (b"1.10", ": 1.1"),
+        (b'{"a":1,"a":2}', ""),
+        (b"0.12345678901234567890123", ""),
+        (b"9007199254740993", ""),
+    ],
+)
+async def test_json_that_would_read_back_differently_is_refused(client, fake, body, advice):
+    fake.hold(flag := Entry("k", 5, b"true"))
+    response = await client.put("/v1/kv/k", content=body)
+    assert response.status_code == 400
+    assert response.json()["message"].startswith("The key 'k' holds JSON")
+    assert response.json()["message"].endswith(advice)
+    assert await fake.held() == [flag]

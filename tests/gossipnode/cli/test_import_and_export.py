@@ -127,7 +127,7 @@ def test_consul_import_keeps_json_types_of_existing_keys(
     run: Run, node: NodeProcess, script: Script, by_url: bool
 ) -> None:
     before = {"types/flag": True, "types/list": [1], "types/text": "a", "types/price": 1}
-    texts = dict(zip([*before, "types/new"], ["false", "[2]", "null", "1.10", "20"], strict=True))
+    texts = dict(zip([*before, "types/new"], ["false", "[2]", "null", "free", "20"], strict=True))
     pairs = [
         {"key": k, "flags": 0, "value": b64encode(v.encode()).decode()} for k, v in texts.items()
     ]
@@ -141,6 +141,21 @@ def test_consul_import_keeps_json_types_of_existing_keys(
     )
     found = {entry["key"]: entry["value"] for entry in entries}
     assert found == texts | {"types/flag": False, "types/list": [2]}
+
+
+@pytest.mark.parametrize("by_url", [True, False])
+def test_consul_import_refuses_json_that_would_become_text(run, node, script, by_url):
+    local = Script("", script.directory, GOSSIP_DATA_DIR=str(script.directory / "newline"))
+    command = (lambda *words: run(*words, "--url", url(node))) if by_url else local
+    assert command("import", str(Path(saved({"newline/flag": True})).resolve())).code == 0
+    pair = {"key": "newline/flag", "flags": 0, "value": b64encode(b"false\n").decode()}
+    file = str(Path(saved([pair])).resolve())
+    assert "skipped 1 that have a value" in command("import", file).errors
+    done = command("import", file, "--overwrite")
+    assert done.code == ExitCode.FAILED
+    assert "'newline/flag'" in done.errors
+    assert done.errors.endswith("without a final newline: false\n")
+    assert '"value":true' in command("export", "-", "--prefix", "newline/").output
 
 
 def test_large_consul_import_keeps_types_without_reading_each_key(run, node, monkeypatch):

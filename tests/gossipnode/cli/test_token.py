@@ -6,6 +6,7 @@ from hashlib import sha256
 
 import pytest
 
+from gossipnode.cli.exit_codes import ExitCode
 from tests.support.child_process import checkout_environment, run_command
 from tests.support.clients.cli_process import COMMAND, Script
 from tests.support.network.ports import free_port
@@ -54,7 +55,7 @@ def test_token_is_not_created_if_stdout_and_stderr_go_to_same_file(tmp_path):
     assert "Redirect only standard output" in line
 
 
-def test_generated_token_scope_is_enforced_for_import_and_dry_run(tmp_path):
+def test_generated_token_scope_is_enforced_for_import_export_and_delete(tmp_path):
     file = tmp_path / "tokens.toml"
     settings = {"GOSSIP_TOKENS_FILE": str(file)}
     made = Script("", tmp_path, **settings)("token", "shop")
@@ -71,3 +72,8 @@ def test_generated_token_scope_is_enforced_for_import_and_dry_run(tmp_path):
                 assert done.code != 0
                 assert "Token 'shop' lacks the right" in done.errors
             assert node.client.data() == ({} if dry else {"shop/a": 1})
+        for line in "export -", "delete --prefix s", "delete --prefix s --dry-run":
+            done = shop(*line.split(), "--url", url(node))
+            assert (done.code, done.output) == (ExitCode.REFUSED, "")
+            assert "Use --prefix shop/." in done.errors
+        assert node.client.data() == {"shop/a": 1}

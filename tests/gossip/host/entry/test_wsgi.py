@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pytest
 from channels.routing import ProtocolTypeRouter
@@ -31,6 +31,11 @@ WORKERS = [
     "--worker-class sync",
     "--threads 4 --preload",
 ]
+if TYPE_CHECKING:
+    from wsgiref.types import WSGIEnvironment
+
+    from gossip.utils.asgi import Scope
+
 SETTINGS = "tests.gossip.host.entry.wsgi_site.settings"
 Page = dict[str, Any]
 WSGI = """
@@ -268,3 +273,14 @@ def test_is_wsgi_distinguishes_wsgi_from_asgi_applications() -> None:
         lambda *arguments: asgi(*arguments[:3]),
     ):
         assert not wsgi.is_wsgi(application), application
+
+
+def test_is_wsgi_ignores_annotations_that_are_imported_only_for_type_checking() -> None:
+    class Pages:
+        def __call__(self, environ: WSGIEnvironment, start_response): ...
+
+    class Sockets:
+        async def __call__(self, scope: Scope, receive, send): ...
+
+    assert wsgi.is_wsgi(Pages())
+    assert not wsgi.is_wsgi(Sockets())

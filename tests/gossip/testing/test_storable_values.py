@@ -96,3 +96,17 @@ def test_values_behave_as_documented_and_suggested_replacements_round_trip(row: 
         assert outcomes(value) == documented, value
         replacement = eval(advice.strip("`"), {"value": value, "b64encode": b64encode})
         assert outcomes(replacement) == ["Unchanged"] * 3, replacement
+
+
+def test_services_store_frozendict_as_dictionary() -> None:
+    value = frozendict(prices=[frozendict(tea=3)])
+    services.set("one", value)
+    services.batch([services.Write("two", value)])
+    for key in "one", "two":
+        assert repr(services.get_value(key)) == "{'prices': [{'tea': 3}]}"
+
+
+@pytest.mark.parametrize("value", [frozendict({1: "a"}), frozendict(a=nan)])
+def test_services_refuse_frozendict_that_is_not_json(value) -> None:
+    with pytest.raises(services.EntryFault, match=r"must be strings|The number nan"):
+        services.set("key", value)

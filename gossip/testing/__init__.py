@@ -13,8 +13,10 @@ The automatic isolation has these limits:
 
 - With other test runners, it starts only when Django's `setup_test_environment()` is called.
   Until then, reads and writes reach the real node.
-- A program that a test runs with `subprocess` reaches the real node. A forked process gets its own
-  copy of the in-memory node.
+- A program that a test runs with `subprocess` reaches the real node.
+- A process that `multiprocessing` starts has its own in-memory node. That node starts empty, unless
+  the start method is `fork`. With another test runner that skips Django's system checks, such
+  a process may reach the real node.
 - The server of a `ChannelsLiveServerTestCase` has its own in-memory node. It doesn't see the test's
   writes, and it keeps its own writes until the test class ends.
 - With a custom runner script, writes from pages that Playwright drives persist into the next test.

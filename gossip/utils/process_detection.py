@@ -17,6 +17,8 @@ from django.apps import apps
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import BaseCommand, ManagementUtility
 
+from gossip.utils.child_processes import is_child_of_test_run, mark_test_run
+
 NEEDS_THREADS: Final = (
     "under gevent or eventlet, or in uWSGI's master process, only synchronous reads such as `get`"
     " work. Use `gossipnode.client` for everything else"
@@ -59,7 +61,8 @@ def _is_runner() -> bool:
 
 _IS_RUNNER: Final = _is_runner()
 """Whether this process is a test runner. It is cached because it may be checked on every read."""
-
+if _IS_RUNNER:
+    mark_test_run()
 
 _MAIN_GREENLET: Final = (
     import_module("greenlet").getcurrent() if _IS_RUNNER and find_spec("greenlet") else None
@@ -76,7 +79,9 @@ def suspended_test_frame() -> FrameType | None:
 
 
 def is_tested() -> bool:
-    """Return True in a test run, or in the server process of a `ChannelsLiveServerTestCase`.
+    """Return True in a test run, or in a process that it started with `multiprocessing`.
+
+    In a test run, this also marks the processes that `multiprocessing` starts from now on.
 
     Test runners for Django call `setup_test_environment`, which sets `_TestState.saved_data` to
     detect a second call. This checks for that attribute. The settings that the function changes
@@ -87,6 +92,7 @@ def is_tested() -> bool:
     """
     django = sys.modules.get("django.test.utils")
     if _IS_RUNNER or hasattr(getattr(django, "_TestState", None), "saved_data"):
+        mark_test_run()
         return True
     live_server = getattr(sys.modules.get("daphne.testing"), "DaphneProcess", None)
     if live_server is not None and isinstance(multiprocessing.current_process(), live_server):
@@ -103,7 +109,7 @@ def is_tested() -> bool:
                 " could change the real node's data. Upgrade gossipnode, or run the tests with"
                 " `manage.py test` or pytest."
             )
-    return False
+    return is_child_of_test_run()
 
 
 def can_have_threads() -> bool:

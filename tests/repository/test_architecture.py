@@ -35,7 +35,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "background": {"core", "runtime", "utils"},
     "signals": {"background", "core", "services"},
     "testing": {"core", "runtime", "services", "utils"},
-    "testing_plugin": {"testing"},
+    "testing_plugin": {"testing", "utils"},
     "api": {"conf", "core", "formats", "services", "utils"},
     "templatetags": {"core", "services", "utils"},
     "dashboard": {"api", "core", "services", "templatetags", "utils"},

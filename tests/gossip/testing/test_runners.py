@@ -201,8 +201,9 @@ class Runner(DiscoverRunner):
         super().setup_test_environment(**options)
         settings.ALLOWED_HOSTS = ["*"]
 
-django.setup()
-sys.exit(Runner().run_tests(["shop"]))
+if __name__ == "__main__":
+    django.setup()
+    sys.exit(Runner().run_tests(sys.argv[1:] or ["shop"]))
 """
 PYTEST = "-m pytest -q -p gossip.testing_plugin -p no:schemathesis -p no:cacheprovider"
 RUNNERS = {
@@ -237,6 +238,11 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
         "repeated.py": REPEATED,
         "browser.py": BROWSER,
         "frozen.py": FROZEN,
+        "jobs.py": JOBS,
+        "pools.py": POOLS,
+        "ide.py": IDE,
+        "program.py": PROGRAM,
+        "starts_program.py": STARTS_PROGRAM,
     }
     directory = tmp_path_factory.mktemp("project")
     # Create an empty config, so that pytest doesn't use this project's from a parent directory.
@@ -291,6 +297,76 @@ def test_unittest_and_plain_pytest_use_memory_node(project: Project, line, passe
 def test_channels_live_server_uses_memory_node(project: Project, method: str) -> None:
     project.settings["START_METHOD"] = method
     assert_passes(project, f"{PYTEST} shop/live_channels.py", "1 passed")
+
+
+JOBS = """
+import django
+django.setup()
+from gossip import services
+AT_IMPORT = services.get_value("constance/ROWS")
+
+def job():
+    seen = services.get_value("constance/ROWS")
+    services.set("constance/ROWS", 1)
+    return AT_IMPORT, seen
+"""
+POOLS = """
+import multiprocessing, unittest
+from concurrent.futures import ProcessPoolExecutor
+
+def job():
+    from shop import jobs
+    return jobs.job()
+
+def in_pool(method, function, *arguments):
+    with ProcessPoolExecutor(1, multiprocessing.get_context(method)) as pool:
+        return pool.submit(function, *arguments).result()
+
+class Tests(unittest.TestCase):
+    def test_it(self):
+        assert in_pool("forkserver", job) == (None, None)
+        assert in_pool("spawn", in_pool, "forkserver", job) == (None, None)
+"""
+IDE = """
+import sys, pytest
+if __name__ == "__main__":
+    sys.exit(pytest.main(sys.argv[1:]))
+"""
+PROGRAM = """
+import django
+from shop.pools import in_pool
+
+def read():
+    django.setup()
+    from gossip import services
+    return services.get_value("constance/ROWS")
+
+if __name__ == "__main__":
+    print("read", read(), in_pool("spawn", read))
+"""
+STARTS_PROGRAM = """
+import subprocess, sys
+
+def test_it():
+    assert b"read 99 99" in subprocess.check_output([sys.executable, "-m", "shop.program"])
+"""
+POOL_RUNNERS = {
+    f"{PYTEST} -n 1 shop/pools.py": "1 passed",
+    f"{PYTEST} -n 1 -p no:django shop/pools.py": "1 passed",
+    f"{PYTEST.replace('pytest', 'shop.ide')} shop/pools.py": "1 passed",
+    f"{PYTEST} shop/pools.py": "1 passed",
+    "-m django test shop.pools": "Ran 1 test",
+    "-m shop.own_runner shop.pools": "Ran 1 test",
+}
+
+
+@pytest.mark.parametrize("line", mostly_full(POOL_RUNNERS))
+def test_process_pool_started_by_test_uses_memory_node(project: Project, line: str) -> None:
+    assert_passes(project, line, POOL_RUNNERS[line])
+
+
+def test_program_started_by_test_and_its_workers_use_real_node(project: Project) -> None:
+    assert_passes(project, f"{PYTEST} -n 1 shop/starts_program.py", "1 passed")
 
 
 @pytest.mark.parametrize("runner", mostly_full(["-m django test shop.early", PYTEST]))

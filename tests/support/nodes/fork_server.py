@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from importlib import import_module
 from importlib.util import find_spec
-from multiprocessing import active_children, forkserver, get_context
+from multiprocessing import active_children, current_process, forkserver, get_context
 from multiprocessing.reduction import DupFd
 from pathlib import Path
 from tempfile import TemporaryFile
@@ -166,6 +166,8 @@ def _run(
         os.close(file)
     # Reopen stdin, because multiprocessing closes `sys.stdin` in a child process.
     sys.stdin = open(0, encoding="utf-8", closefd=False)  # noqa: SIM115
+    # Imitate a new interpreter, so that the program doesn't count as a child of the test run.
+    current_process().name, current_process().authkey = "MainProcess", os.urandom(32)
     os.chdir(cwd)
     os.environ.clear()
     os.environ.update(env)

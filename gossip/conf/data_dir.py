@@ -16,7 +16,6 @@ directory if it is created in development, and a node with that marker refuses t
 bootstrap peers. With `DEBUG` off, it also rejects incoming peers. The marker is created only in the
 user's own Django project, not for a standalone node.
 """
-# ruff: noqa: PTH110  # `Path.exists` can raise `PermissionError`, so use `os.path.exists`
 
 import os
 from collections.abc import Mapping, MutableMapping
@@ -35,7 +34,7 @@ from gossip.conf.settings import DEFAULT_PORT, NodeSettings
 from gossip.conf.variables import FIELDS
 from gossip.core.errors import ConfigurationError, StartRefused
 from gossip.core.wire.addresses import names_loopback, place
-from gossip.stores.files import create_once, prepare_directory
+from gossip.stores.files import create_once, is_missing, prepare_directory
 from gossip.stores.location import ELSEWHERE_FILE, KEY_FILE, SQLITE_FILE, external_database
 from gossip.utils.log import get_logger
 
@@ -44,6 +43,7 @@ MARK: Final = "development"
 _MARK_TEXT: Final = (
     b"This data is from development. The node joins no cluster while this file exists.\n"
 )
+_STORE_FILES: Final = (SQLITE_FILE, ELSEWHERE_FILE, KEY_FILE)
 
 reported: Final[set[Path]] = set()
 """The other data directories that this process has named in an `other_data_dir` warning."""
@@ -70,22 +70,24 @@ def outside_project(node: NodeSettings) -> NodeSettings:
     """Move a standalone node's new default directory to the user's state directory.
 
     The settings are returned unchanged if `data/<PORT>` exists, or would be next to a `manage.py`.
-    They are also unchanged if `data` is a mount point or a link, which was set up to keep the data.
+    They are also unchanged if `data` is a mount point or a link, which was set up to keep the data,
+    or if this user may not enter `data`, which may then contain the node's directory.
     Raises `ConfigurationError` if the user has no home directory.
     """
     return node if node.data_dir_given else replace(node, data_dir=_located(node.data_dir))
 
 
 def _located(default: Path) -> Path:
-    if os.path.exists(default) or os.path.exists(default.parent.parent / "manage.py"):
+    if default.exists() or (default.parent.parent / "manage.py").exists():
         return default
-    is_volume = os.path.ismount(default.parent) or os.path.islink(default.parent)  # noqa: PTH114
+    is_closed = default.parent.exists() and not is_missing(default)
+    is_preferred = is_closed or default.parent.is_mount() or default.parent.is_symlink()
     # The XDG Base Directory Specification requires programs to ignore a relative path.
     for state in os.environ.get("XDG_STATE_HOME", ""), os.path.expanduser("~/.local/state"):  # noqa: PTH111  (`Path` raises)
         if Path(state).is_absolute():
             moved = Path(state, "gossipnode", default.name)
-            return default if is_volume and not os.path.exists(moved) else moved
-    if is_volume:
+            return default if is_preferred and not moved.exists() else moved
+    if is_preferred:
         return default
     raise ConfigurationError(
         "This user has no home directory in which to keep the node's data. Set GOSSIP_DATA_DIR."
@@ -115,7 +117,7 @@ def share_in(environ: MutableMapping[str, str]) -> None:
     if node.data_dir_given:
         return
     ours, theirs = _located(node.data_dir), _located(node.data_dir.with_name(str(DEFAULT_PORT)))
-    has_own = os.path.exists(ours) or DEFAULT_PORT in local_peer_ports(node)
+    has_own = ours.exists() or DEFAULT_PORT in local_peer_ports(node)
     chosen = ours if has_own else theirs
     # Store the directory in an internal variable. If we set `GOSSIP_DATA_DIR` itself, a later
     # `load_dotenv()` would ignore the user's value for it in `.env`.
@@ -174,7 +176,7 @@ def warn_of_ignored_port(node: NodeSettings, of_commands: NodeSettings) -> None:
 
 def why_required(node: NodeSettings) -> str | None:
     """Return an error message if a site with `DEBUG` off has no data directory, or else None."""
-    if not node.embedded or settings.DEBUG or node.data_dir_given or os.path.exists(node.data_dir):
+    if not node.embedded or settings.DEBUG or node.data_dir_given or not is_missing(node.data_dir):
         return None
     return (
         f"DEBUG is off, and the default data directory {node.data_dir} doesn't exist. Set"
@@ -299,16 +301,16 @@ def _is_in_project(node: NodeSettings) -> bool:
 
 
 def _is_marked(node: NodeSettings) -> bool:
-    return os.path.exists(node.data_dir / MARK)
+    return (node.data_dir / MARK).exists()
 
 
 def is_empty_default(node: NodeSettings) -> bool:
     """Return True if `GOSSIP_DATA_DIR` is unset and the default directory has no node data yet."""
-    return not (node.data_dir_given or _has_store(node.data_dir))
+    return not node.data_dir_given and all(is_missing(node.data_dir / it) for it in _STORE_FILES)
 
 
 def _has_store(directory: Path) -> bool:
-    return any(os.path.exists(directory / name) for name in (SQLITE_FILE, ELSEWHERE_FILE, KEY_FILE))
+    return any((directory / name).exists() for name in _STORE_FILES)
 
 
 @lru_cache

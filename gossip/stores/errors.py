@@ -14,6 +14,7 @@ from django.db import DEFAULT_DB_ALIAS, OperationalError, connections
 from django.db import Error as DatabaseFailure
 
 from gossip.core.errors import ConfigurationError
+from gossip.stores.files import is_missing
 from gossip.stores.full_disk import error_code, full_disk_advice, is_full_disk
 from gossip.stores.location import database_name
 
@@ -96,9 +97,8 @@ def open_error(alias: str) -> ConfigurationError:
 def _is_forbidden(alias: str) -> bool:
     """Return True if a SQLite file that can't be opened exists, or is in a closed directory."""
     file = Path(connections[alias].settings_dict["NAME"])
-    # Use `os.access`, because `Path.exists` raises an error if the directory is inaccessible.
     closed = os.access(file.parent, os.F_OK) and not os.access(file.parent, os.W_OK | os.X_OK)
-    return closed or os.access(file, os.F_OK)
+    return closed or not is_missing(file)
 
 
 def _cannot_connect(alias: str, problem: object) -> bool:

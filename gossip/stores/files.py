@@ -37,11 +37,22 @@ def prepare_directory(data_dir: Path) -> None:
         ) from error
 
 
+def is_missing(path: Path) -> bool:
+    """Return True only if this path certainly doesn't exist.
+
+    `Path.exists` also returns False for a path in a directory that this user may not enter.
+    """
+    try:
+        path.stat()
+    except OSError as error:
+        return isinstance(error, FileNotFoundError | NotADirectoryError)
+    return False
+
+
 def file_in_the_way(data_dir: Path) -> str | None:
     """Return the cause and the remedy if the data directory or one of its parents is a file."""
     for path in data_dir, *data_dir.parents:
-        # The methods of `Path` would raise an exception for the directory of another user.
-        if os.path.isfile(path):  # noqa: PTH113
+        if path.is_file():
             return (
                 f"The data directory can't be created, because {path} is a file, not a directory."
                 " Rename or remove that file, or set GOSSIP_DATA_DIR to another path."

@@ -23,6 +23,7 @@ from gossip.host.launch import Role
 from gossip.host.runner import STOP_TIMEOUT, Runner
 from gossip.runtime import registry
 from gossip.stores import sqlite
+from gossip.stores.files import is_missing
 from gossip.stores.lock import DirectoryTaken, EngineLock
 from gossip.stores.pinned_file import path_of
 from gossip.utils.log import get_logger
@@ -135,7 +136,7 @@ def _warn_if_data_is_gone(node: NodeSettings) -> None:
     """Explain that the node has stopped because its directory and its SQLite file were deleted."""
     is_sqlite = connections[node.database_alias].vendor == "sqlite"
     files = (EngineLock(node.data_dir).path, path_of(node.database_alias))
-    if is_sqlite and not any(map(os.path.exists, files)):
+    if is_sqlite and all(map(is_missing, files)):
         detail = (
             f"The data directory {node.data_dir} was deleted or moved, so the development node has"
             " stopped and its keys are gone. The next write starts a new, empty node. If you need"

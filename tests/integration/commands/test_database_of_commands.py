@@ -9,7 +9,7 @@ import pytest
 
 from tests.gossip.stores.databases import locked
 from tests.integration.management_commands import WITHOUT_PRIVILEGE, manage
-from tests.support.child_process import clean_environment, run_command
+from tests.support.child_process import checkout_environment, clean_environment, run_command
 from tests.support.network.closed_port import CLOSED
 from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess
@@ -58,6 +58,43 @@ def test_permission_error_advises_running_as_node_user(tmp_path: Path) -> None:
             assert "Run this command as the user who owns the file" in line
     finally:
         tmp_path.chmod(0o700)
+
+
+@pytest.mark.parametrize("closed", ["home", "home/data", "home/data/gossip.sqlite3"])
+@pytest.mark.parametrize(
+    "command",
+    [
+        "gossip backup {}/new",
+        "gossip export -",
+        "gossip import {}/home/data",
+        "rungossip --offline",
+    ],
+)
+def test_forbidden_database_is_not_reported_as_missing(tmp_path: Path, closed, command) -> None:
+    (data := tmp_path / "home/data").mkdir(parents=True)
+    (data / "gossip.sqlite3").touch()
+    variables = {"GOSSIP_DATA_DIR": str(tmp_path / "other" if "import" in command else data)}
+    (tmp_path / closed).chmod(0)
+    try:
+        arguments = command.format(tmp_path).split()
+        status, _, errors = manage(variables, *arguments, prefix=WITHOUT_PRIVILEGE)
+    finally:
+        (tmp_path / closed).chmod(0o700)
+    assert status != 0
+    assert len(errors) <= 2, errors
+    assert "permission" in errors[-1].replace(str(tmp_path), "").lower()
+
+
+def test_node_does_not_start_empty_beside_forbidden_default_directory(tmp_path: Path) -> None:
+    (tmp_path / "data").mkdir(mode=0)
+    command = [*WITHOUT_PRIVILEGE, sys.executable, "-m", "gossipnode", "identity"]
+    env = checkout_environment(XDG_STATE_HOME=str(tmp_path / "state"))
+    try:
+        done = run_command(command, env=env, cwd=tmp_path, status=None)
+    finally:
+        (tmp_path / "data").chmod(0o700)
+    assert "Permission denied" in done.stderr
+    assert not (tmp_path / "state").exists()
 
 
 def test_database_connection_error_is_one_line_and_hides_password(

@@ -196,6 +196,10 @@ class RpcServer:
         await self._call_tasks.ended(STOP_TIMEOUT)
         await self._call_tasks.stop()
         if self._server is not None:
+            # Stop accepting first. asyncio creates a transport in the iteration after it accepts a
+            # connection. If the server has closed by then, the transport's destructor fails.
+            for listening in self._server.sockets:
+                self._server.get_loop().remove_reader(listening.fileno())
             self._server.close(close_connections=False)
             with suppress(TimeoutError):
                 async with asyncio.timeout(STOP_TIMEOUT):
@@ -357,12 +361,8 @@ def authorization(secret: str) -> str:
 
 
 def local_address(data_dir: Path) -> Address | None:
-    """Return the address of the socket in this data directory, or None if there isn't one."""
-    # The directory may not exist yet, or be another user's.
-    with suppress(OSError):
-        if (data_dir / SOCKET).is_socket():
-            return Address(path=str(data_dir / SOCKET))
-    return None
+    """Return the address of the socket in this data directory, or None if none is visible."""
+    return Address(path=str(data_dir / SOCKET)) if (data_dir / SOCKET).is_socket() else None
 
 
 @asynccontextmanager

@@ -1,6 +1,11 @@
 """The socket in the data directory of a node."""
 
+import asyncio
+import gc
 import os
+import socket
+import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -70,3 +75,24 @@ async def test_socket_is_served_after_failed_chmod_only_if_it_is_private(
         async with serve_locally(RpcServer(Listening(), FakeNode()), tmp_path):
             assert (tmp_path / SOCKET).exists() == is_served
     assert [each["event"] for each in logs] == ([] if is_served else ["no_socket"])
+
+
+@pytest.mark.filterwarnings("ignore::ResourceWarning")
+@pytest.mark.parametrize("iterations", range(5))
+def test_connection_that_arrives_while_server_closes_leaves_no_traceback(iterations, monkeypatch):
+    async def connect_and_close():
+        server = RpcServer(Listening(), FakeNode())
+        address = "127.0.0.1", await server.open("127.0.0.1")
+        for _ in range(2):
+            clients.enter_context(socket.create_connection(address))
+        for _ in range(iterations):
+            await asyncio.sleep(0)
+        await server.close()
+
+    gc.collect()
+    tracebacks = []
+    monkeypatch.setattr(sys, "unraisablehook", lambda it: tracebacks.append(repr(it.exc_value)))
+    with ExitStack() as clients:
+        asyncio.run(connect_and_close())
+        gc.collect()
+    assert tracebacks == []

@@ -101,6 +101,11 @@ class _ExplainedSerializer(serializers.Serializer[Any]):
 
 class ErrorSerializer(_ExplainedSerializer):
     key = serializers.CharField(required=False, help_text="The key that caused the error")
+    prefixes = serializers.ListField(
+        child=serializers.CharField(),
+        required=False,
+        help_text="The prefixes that would work, if the token covers only part of the request",
+    )
 
 
 class NotReadySerializer(ErrorSerializer):
@@ -287,6 +292,11 @@ STATE: Final = inline_serializer(
         "version": CountField(),
         "lastUpdated": TimeField(allow_null=True),
         "dataCount": CountField(),
+        "readable": serializers.ListField(
+            child=serializers.CharField(),
+            required=False,
+            help_text="For a token with a scope, the prefixes to which the listing is limited",
+        ),
         "data": serializers.DictField(child=EntrySerializer()),
     },
 )

@@ -23,8 +23,8 @@ OPERATION_DESCRIPTIONS: Final = {
         " included, and `origin` is the ID of the node that wrote the key. If the last line is"
         " missing, the download was cut short.\n\n"
         "The request fails with 503 if the export would be incomplete, because the node is"
-        " `provisional` or `behind` or has corrupt keys. Try another node, or set"
-        " `partial=true`."
+        " `provisional` or `behind` or has corrupt keys. It fails with 403 if the token covers"
+        " only part of the prefix. In both cases, `partial=true` returns what is available."
     ),
     "GET /gossip/events": (
         "The request fails with 503 if the node has too many watchers, or is still downloading"
@@ -125,13 +125,10 @@ DESCRIPTIONS: Final = {
         ),
     },
     "TargetGroup": {
-        "targets": (
-            "Each target is `/metrics` under the member's `apiEndpoint`, which comes from its"
-            " PUBLIC_URL setting"
-        ),
+        "targets": "Each target is `/metrics` under the member's `apiEndpoint`",
         "labels": (
             "`__scheme__` and `__metrics_path__` complete the target's URL. `instance` has the"
-            " host, port and path of the member's PUBLIC_URL. `__meta_gossip_node_id`,"
+            " host, port and path of the member's `apiEndpoint`. `__meta_gossip_node_id`,"
             " `__meta_gossip_name`, `__meta_gossip_region`, `__meta_gossip_software` and"
             " `__meta_gossip_status` describe the member. Each tag adds the labels"
             " `__meta_gossip_tag_<name>` and `__meta_gossip_tagpresent_<name>`. Dots and"

@@ -98,7 +98,7 @@ _MESSAGE: Final = _event(
 
 CHANGES: Final = _stream(
     "ChangeEvents",
-    hello=_hello("Hello", resumed=BooleanField()),
+    hello=_hello("Hello", resumed=BooleanField(), readable=ListField(child=CharField())),
     data_set=_data(
         "DataSet", value=JSONField(), expiresAt=_millis("When the key expires", required=False)
     ),

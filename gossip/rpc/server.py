@@ -32,6 +32,7 @@ from gossip.runtime.streams.watch import Change, ChangeFilter
 from gossip.runtime.tasks import Tasks
 from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT
 from gossip.transport.client import SocketWire, read_loop
+from gossip.utils.accepting import stop_accepting
 from gossip.utils.log import get_logger
 from gossip.utils.unix_sockets import private_socket
 
@@ -125,6 +126,7 @@ class RpcServer:
         self._secret = secret
         self._check = check
         self._server: Server | None = None
+        self._options: dict[str, Any] = _OPTIONS | {"create_connection": self._new_connection}
         self._call_tasks = Tasks()
         self._callers: WeakSet[ServerConnection] = WeakSet()
         """The connections from the node's other processes, except those that relay peer traffic."""
@@ -159,7 +161,7 @@ class RpcServer:
 
     async def open(self, host: str, port: int = 0) -> int:
         """Listen on TCP, and return the port. If `port` is in use, choose a free one instead."""
-        options = {"process_request": self._admit, **_OPTIONS}
+        options = {"process_request": self._admit, **self._options}
         try:
             self._server = await serve(self._serve, host, port, **options)
         except OSError as error:
@@ -180,7 +182,7 @@ class RpcServer:
 
     async def open_socket(self, path: str) -> None:
         """Listen on a private Unix socket. The caller is responsible for removing its file."""
-        options = {"process_request": partial(self._admit, private=True), **_OPTIONS}
+        options = {"process_request": partial(self._admit, private=True), **self._options}
         # Stop asyncio from deleting the socket file when the server closes. It would use the
         # temporary path from `short_path`, which is no longer valid by then.
         options["cleanup_socket"] = False
@@ -196,14 +198,19 @@ class RpcServer:
         await self._call_tasks.ended(STOP_TIMEOUT)
         await self._call_tasks.stop()
         if self._server is not None:
-            # Stop accepting first. asyncio creates a transport in the iteration after it accepts a
-            # connection. If the server has closed by then, the transport's destructor fails.
-            for listening in self._server.sockets:
-                self._server.get_loop().remove_reader(listening.fileno())
+            # `websockets` has no public way to reach its `asyncio.Server`.
+            await stop_accepting(self._server.server)
             self._server.close(close_connections=False)
             with suppress(TimeoutError):
                 async with asyncio.timeout(STOP_TIMEOUT):
                     await asyncio.gather(*(caller.close() for caller in self._callers))
+            for caller in self._callers:
+                protocol.abort(caller)
+
+    def _new_connection(self, *args: Any, **options: Any) -> ServerConnection:
+        # Track a connection before its handshake, so that `close` also ends unfinished handshakes.
+        self._callers.add(connection := ServerConnection(*args, **options))
+        return connection
 
     def _admit(
         self, connection: ServerConnection, request: Request, *, private: bool = False
@@ -218,8 +225,8 @@ class RpcServer:
 
     async def _serve(self, connection: ServerConnection) -> None:
         path = "" if connection.request is None else connection.request.path
-        if not path.startswith(protocol.PEER):
-            self._callers.add(connection)
+        if path.startswith(protocol.PEER):
+            self._callers.discard(connection)
         with suppress(ConnectionClosed):
             try:
                 await self._handlers[path](connection)

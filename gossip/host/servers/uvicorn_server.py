@@ -28,6 +28,7 @@ from gossip.host.servers.uvicorn_protocols import (
 from gossip.runtime.tasks import Tasks, report_failure
 from gossip.runtime.websocket import NOT_A_LINK, PING_INTERVAL, PING_TIMEOUT, message_limit
 from gossip.transport.tls import FollowedTls, server_tls
+from gossip.utils.accepting import stop_accepting
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from gossip.utils.client_identity import CONNECTION
 from gossip.utils.http_errors import error_json
@@ -117,6 +118,8 @@ class _Server(uvicorn.Server):
     async def main_loop(self) -> None:
         """Wait for `stopping`. uvicorn's own loop polls at 10 Hz, which triples idle CPU usage."""
         await self.stopping.wait()
+        # uvicorn has no public way to reach its `asyncio.Server`.
+        await stop_accepting(*self.servers)
 
     def capture_signals(self) -> AbstractContextManager[None]:  # type: ignore[override]
         """Don't install signal handlers, since the node must send `leave` before sockets close."""

@@ -7,8 +7,9 @@ import json
 import socket
 import ssl
 import struct
+import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack, ExitStack, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -496,3 +497,24 @@ async def test_accepted_sockets_have_tcp_nodelay(served: Served) -> None:
     accepted = sockets()[served.port, client.writer.get_extra_info("sockname")[1]]
     with own_socket(accepted) as end:
         assert end.getsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY)
+
+
+@pytest.mark.parametrize("iterations", range(3))
+def test_connection_that_arrives_during_shutdown_leaves_no_traceback(iterations, monkeypatch):
+    async def connect_and_stop():
+        node = replace(settings.GOSSIP, host="127.0.0.1", port=free_port())
+        async with uvicorn_server.serve(application, node):
+            reader, writer = await asyncio.open_connection(node.host, node.port)
+            clients.callback(writer.transport.abort)
+            assert await Client(reader, writer).ask()
+            clients.close()
+            clients.enter_context(socket.create_connection((node.host, node.port)))
+            for _ in range(iterations):
+                await asyncio.sleep(0)
+
+    tracebacks = []
+    monkeypatch.setattr(sys, "unraisablehook", lambda it: tracebacks.append(repr(it.exc_value)))
+    with ExitStack() as clients:
+        asyncio.run(connect_and_stop())
+        gc.collect()
+    assert tracebacks == []

@@ -77,9 +77,10 @@ async def test_socket_is_served_after_failed_chmod_only_if_it_is_private(
     assert [each["event"] for each in logs] == ([] if is_served else ["no_socket"])
 
 
-@pytest.mark.filterwarnings("ignore::ResourceWarning")
 @pytest.mark.parametrize("iterations", range(5))
-def test_connection_that_arrives_while_server_closes_leaves_no_traceback(iterations, monkeypatch):
+def test_connection_that_arrives_while_server_closes_does_not_outlive_it(
+    iterations, monkeypatch, recwarn
+):
     async def connect_and_close():
         server = RpcServer(Listening(), FakeNode())
         address = "127.0.0.1", await server.open("127.0.0.1")
@@ -90,9 +91,11 @@ def test_connection_that_arrives_while_server_closes_leaves_no_traceback(iterati
         await server.close()
 
     gc.collect()
+    recwarn.clear()
     tracebacks = []
     monkeypatch.setattr(sys, "unraisablehook", lambda it: tracebacks.append(repr(it.exc_value)))
     with ExitStack() as clients:
         asyncio.run(connect_and_close())
         gc.collect()
     assert tracebacks == []
+    assert [str(warning.message) for warning in recwarn] == []

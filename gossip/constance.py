@@ -214,6 +214,7 @@ def _encoded(name: str, value: object) -> str:
     # Store a tuple as a list. constance encodes a tuple without the `_ENCODED` prefix, by which
     # reads recognize an encoded value. A tuple would be read back as a list anyway.
     plain = list(value) if isinstance(value, tuple) else value
+    plain = dict(plain) if isinstance(plain, frozendict) else plain
     # Don't escape non-ASCII characters, because each escape uses seven bytes of the size limit.
     # Lone surrogates are the exception, since UTF-8 can't encode them. Python's escape for a
     # surrogate is also valid in JSON.

@@ -46,6 +46,11 @@ def test_cache_stores_key_in_node_unchanged_and_without_expiry_by_default(cache:
     assert ttl("flags/dark mode") is None
 
 
+def test_frozendict_is_read_back_as_dictionary(cache: Any) -> None:
+    cache.set("k", frozendict(a=[frozendict(b=1)]))
+    assert cache.get("k") == {"a": [{"b": 1}]}
+
+
 def test_get_returns_default_for_missing_key(cache: Any) -> None:
     assert cache.get("k") is None
     assert cache.get("k", "default") == "default"

@@ -485,3 +485,9 @@ def test_import_time_read_does_not_break_commands_while_node_waits_for_cluster(
     assert_only_loading_commands_get_the_default(machine, "Unavailable")
     machine.start()
     eventually(lambda: listens(machine.port))
+
+
+@pytest.mark.parametrize("number", [2, 2.0])
+def test_frozendict_is_read_back_as_dictionary(config, number):
+    config.STEPS = frozendict(a=number)
+    assert repr(config.STEPS) == repr({"a": number})

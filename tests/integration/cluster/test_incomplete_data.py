@@ -113,6 +113,7 @@ def test_node_that_has_never_synced_names_awaited_peer_instead_of_finding_no_mem
         assert refused.status == 503, path
         assert f"waiting for ws://127.0.0.1:{CLOSED}/ws" in refused.json["message"]
         assert "first node needs no GOSSIP_BOOTSTRAP_PEERS" in refused.json["message"]
+    assert b"is waiting for" in provisional.client.get("/v1/health/service/shop").body
     for path in "/gossip/peers", "/gossip/peers?status=all", "/p2p/peers":
         assert provisional.client.get(path).status == 200, path
     script = command(provisional, tmp_path)

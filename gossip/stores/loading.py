@@ -25,7 +25,6 @@ from gossip.runtime.history import Record
 from gossip.runtime.interfaces import TagTable
 from gossip.stores.damage import damaged_keys, note_repairs, quarantine, repair_index
 from gossip.stores.errors import database_error, explaining_errors
-from gossip.stores.files import is_missing
 from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of, restored_entry
 from gossip.stores.row_scan import LocatedRow, select_after, select_keys, select_rows
 from gossip.stores.rows import PEER_COLUMNS, peer_from_row
@@ -103,8 +102,12 @@ def lacks_file(alias: str) -> bool:
 
     Returns False if the file can't be checked, for example because permission is denied.
     """
-    database = connections[alias]
-    return database.vendor == "sqlite" and is_missing(Path(database.settings_dict["NAME"]))
+    try:
+        if connections[alias].vendor == "sqlite":
+            Path(connections[alias].settings_dict["NAME"]).stat()
+    except OSError as error:
+        return isinstance(error, FileNotFoundError)
+    return False
 
 
 def restore_entries(

@@ -15,7 +15,8 @@ MESSAGE = b'{"topic":"shop/t","value":1}'
 REQUESTS: list[tuple[str, str, bytes, set[str]]] = [
     *(("GET", each, b"", ANYBODY) for each in (*PROBES, "/favicon.ico")),
     *(("GET", each, b"", ANY_TOKEN) for each in FOR_ANY_TOKEN),
-    *(("GET", f"/gossip/{each}", b"", MAY_LIST) for each in ("data", "state", "export")),
+    *(("GET", f"/gossip/{each}", b"", MAY_LIST) for each in ("data", "state")),
+    ("GET", "/gossip/export", b"", UNSCOPED),
     ("GET", "/", b"", UNSCOPED),
     ("GET", "/gossip/history", b"", UNSCOPED),
     ("GET", "/gossip/data/shop/k", b"", UNSCOPED | {"read", "write"}),

@@ -261,10 +261,10 @@ REASONS = (
     Explanation(
         "tombstones",
         "Deletes are filling the storage quota",
-        "Records of recent deletes (tombstones) use at least 30% of the quota. At 40%, deleting a"
-        " key that this node doesn't have fails with HTTP 507.",
-        "Raise GOSSIP_MAX_STATE_BYTES on all nodes, or delete fewer keys. If your site invalidates"
-        " many keys in GossipCache, move them to another cache backend.",
+        "Records of deleted and expired keys (tombstones) use at least 30% of the quota. At 40%,"
+        " deleting a key that this node doesn't have fails with HTTP 507.",
+        "Raise GOSSIP_MAX_STATE_BYTES on all nodes. If your site deletes many keys from"
+        " GossipCache, or lets many expire, move them to another cache backend.",
     ),
     Explanation(
         "unencrypted",

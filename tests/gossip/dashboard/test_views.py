@@ -613,3 +613,10 @@ async def test_link_of_tag_lists_only_members_with_that_tag(client, fake):
     assert 'href="?view=members&amp;member=role%3D"' in await page(client, "?view=services")
     assert await found("?view=members&member=role%3D") == ["0xa"]
     assert await found("?view=members&member=role") == ["0xa", "0xb", "0xc"]
+
+
+async def test_waiting_node_does_not_claim_that_no_member_has_tag(client, fake):
+    fake.stale = "provisional"
+    text = (await client.get("/?view=services")).text
+    assert "doesn't know its cluster's tags yet" in text
+    assert "No member has a tag" not in text

@@ -283,7 +283,7 @@ def test_write_over_quota_shows_error_message(browser: Browser, tmp_path: Path) 
         page.get_by_label("Value, as JSON", exact=True).fill(f'"{"v" * 2_000}"')
         page.get_by_role("button", name="Save on all nodes").first.click()
         expect(page.locator(".new .said")).to_contain_text("GOSSIP_MAX_STATE_BYTES")
-        expect(page.locator(".new .said")).to_contain_text("storage quota is full")
+        expect(page.locator(".new .said")).to_contain_text("refused (quota)")
         visited.close()
 
 

@@ -109,7 +109,7 @@ def test_health_warns_before_deletes_of_missing_keys_are_refused() -> None:
     assert subject.node.overview(subject.now).reasons == ()
     written(subject, *deletes("g"))
     [reason] = subject.node.overview(subject.now).reasons
-    assert reason.startswith("tombstones: Remembered deletes use 35% of GOSSIP_MAX_STATE_BYTES")
+    assert reason.startswith("tombstones: Deleted and expired keys use 35% of GOSSIP_MAX_STATE")
     assert committed_keys(written(subject, *deletes("h"))) == "h"
 
 

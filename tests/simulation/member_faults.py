@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from gossip.core.limits import Limits
 from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
+from gossip.core.members.record import PeerRecord
 from gossip.sim.cluster import Cluster, name_of, url_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.history import FaultKind, InjectedFault
@@ -132,12 +133,25 @@ class Trial:
         reports = []
         for host in self.cluster.up:
             node, config = host.node, host.config
-            active = [each.record.node_id for each in node.members() if each.status == "active"]
-            reasons = node.overview(host.clock()).reasons
+            members = node.members()
+            active = [each.record.node_id for each in members if each.status == "active"]
+            lost = [each.record for each in members if each.status == "lost"]
+            reasons = tuple(_with_ids(each, lost) for each in node.overview(host.clock()).reasons)
             reports.append(
                 MemberReport(host.name, config.node_id, config.gossip_endpoint, active, reasons)
             )
         self.judge.reported(self.cluster.now, reports)
+
+
+def _with_ids(reason: str, lost: list[PeerRecord]) -> str:
+    """Return a health reason in which these lost members are identified by their IDs.
+
+    A replaced member stays lost until an operator forgets it. The health check shows its address,
+    which the checker would mistake for the new node at that address.
+    """
+    for record in lost:
+        reason = reason.replace(f" {record.called} since ", f" {record.node_id} since ", 1)
+    return reason
 
 
 def _cut(trial: Trial, *, half: bool, shortest: float, longest: float) -> None:

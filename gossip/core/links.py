@@ -112,7 +112,8 @@ class Link(msgspec.Struct, kw_only=True):
     missing."""
     closing: bool = False
     closed_with: int | None = None
-    """The close code that this end sent; None if the other end closed, or nobody has yet."""
+    """The close code that this end sent; None if the other end closed, or nobody has yet. A closing
+    duplicate takes the code of the preferred link if that link ends first."""
     blocked_since: float | None = None
     """The monotonic time at which the send buffer filled up, or None if the link isn't blocked. The
     time is reset when an ack shows that the peer is still reading."""
@@ -219,7 +220,7 @@ class Links:
         """Clear the cached lookups. Call this when a link joins, starts closing or is replaced."""
         self._best = self._legacy = self._linked = None
 
-    def close(self, link: LinkId) -> Link | None:
+    def close(self, link: LinkId, code: int | None = None) -> Link | None:
         """Remove and return the link of a closed connection."""
         self.changed()
         closed = self._links.pop(link, None)
@@ -232,6 +233,10 @@ class Links:
                 if other.duplicate_of == link:
                     # The preferred link has closed, so use this duplicate again.
                     other.duplicate_of = None
+                    if other.closing:
+                        # The duplicate can't be used again. Give it the preferred link's close
+                        # code, so that a deliberate disconnection doesn't look like a failure.
+                        other.closed_with = closed.closed_with or code
             if not rest:
                 del self._by_peer[closed.peer]
         return closed

@@ -115,6 +115,21 @@ def test_broken_connection_is_not_redialed_if_second_connection_is_open() -> Non
     assert dials(subject.lose(2) + subject.wait(5.0)) == []
 
 
+@pytest.mark.parametrize("order", [(2, 3), (3, 2)])
+@pytest.mark.parametrize(("code", "status"), [(CloseCode.ENOUGH, "active"), (None, "suspected")])
+def test_end_of_replaced_connection_does_not_decide_whether_member_is_suspected(
+    order, code, status
+):
+    subject = listening()
+    for link in (2, 3):
+        subject.joined(link, "x", gossip_endpoint=None)
+    assert closed(subject.receive(3, frames.exchange("x", "ping"))) == {2: CloseCode.DUPLICATE}
+    for link in order:
+        subject.lose(link, code if link == 3 else CloseCode.DUPLICATE)
+    subject.wait(7.0)
+    assert subject.statuses()["x"] == status
+
+
 def test_new_node_reconnects_if_its_only_peer_closes_the_connection_as_unneeded() -> None:
     subject = quiet()
     subject.joined(1, "x")

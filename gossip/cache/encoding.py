@@ -65,17 +65,18 @@ def encode(value: object) -> bytes:
 
 
 def _check_round_trip(value: object, depth: int) -> None:
+    value = dict(value) if type(value) is frozendict else value
     # Compare exact types, because a subclass such as an enum or a `SafeString` would be read back
     # as its base type.
-    if type(value) in {list, dict, frozendict}:
+    if type(value) is list or type(value) is dict:
         if depth == 0:
             raise EntryFault("depth", TOO_DEEP)
-        if type(value) is not list and (others := [key for key in value if type(key) is not str]):
+        if type(value) is dict and (others := [key for key in value if type(key) is not str]):
             raise TypeError(
                 f"{_SUPPORTED}, but a dictionary has a key of type {type(others[0]).__name__}."
                 " Convert the dictionary's keys to plain strings."
             )
-        for item in value if type(value) is list else value.values():
+        for item in value.values() if type(value) is dict else value:
             _check_round_trip(item, depth - 1)
     elif type(value) is int:
         if abs(value) > MAX_SAFE_INTEGER:

@@ -8,6 +8,7 @@ process with the same database finds them there.
 
 import asyncio
 import socket
+import stat
 from contextlib import suppress
 from enum import Enum, auto
 from pathlib import Path
@@ -19,7 +20,7 @@ from gossip.host.election.same_node import one_node_advice
 from gossip.rpc.client import WrongWorker
 from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.remote import RemoteNode
-from gossip.rpc.server import Store, local_address
+from gossip.rpc.server import SOCKET, Store
 from gossip.runtime import registry
 from gossip.runtime.tasks import in_thread
 from gossip.stores.location import database_name
@@ -50,7 +51,13 @@ def describe(settings: NodeSettings, node_id: str, incarnation: int) -> Store:
 
 def is_nearby(theirs: Store) -> bool:
     """Return True if the worker appears to share our host and file system."""
-    return theirs.host == socket.gethostname() and local_address(Path(theirs.data_dir)) is not None
+    # Containers can share a host name, so look for the worker's socket too.
+    path = Path(theirs.data_dir) / SOCKET
+    try:
+        return theirs.host == socket.gethostname() and stat.S_ISSOCK(path.stat().st_mode)
+    except OSError as error:
+        # A directory that we may not enter is on our file system, but belongs to another user.
+        return isinstance(error, PermissionError)
 
 
 async def compare(theirs: Store, alias: str, stored: StoredEntries) -> Match:
@@ -137,10 +144,13 @@ class WorkerCheck:
     def _record(self, theirs: Store, match: Match) -> None:
         """Record whether we share the worker's database, and log advice if there is a problem."""
         self._theirs, self._match, self._node.refusal = theirs, match, ""
-        # Accept the worker without a warning if it uses the same database as this process.
-        # A shell or a background job needs no database to call the worker. It therefore also
-        # accepts the worker when its own database is unreadable or has never been used by a node.
-        if match is Match.SAME or (match is not Match.OTHER and not registry.has_own_node()):
+        nearby = is_nearby(theirs)
+        # An unused database proves a mismatch only if the worker is nearby. Otherwise, we may
+        # simply be in another container, without access to the worker's SQLite file.
+        is_foreign = match is Match.OTHER or (match is Match.UNUSED and nearby)
+        # A shell or a background job needs no database to call the worker, so it doesn't warn
+        # about a worker that it accepts.
+        if match is Match.SAME or not (is_foreign or registry.has_own_node()):
             return
         if match is Match.UNKNOWN:
             detail = (
@@ -149,15 +159,12 @@ class WorkerCheck:
             )
             _log.warning("store_unchecked", detail=detail)
             return
-        ours, nearby = database_name(self._settings.database_alias), is_nearby(theirs)
+        ours = database_name(self._settings.database_alias)
         refusal, remedy = (
             advice(self._settings),
             "Give both processes the same GOSSIP_DATA_DIR or database.",
         )
-        # Our database isn't the worker's. Refuse the worker if it runs on this machine, or if a
-        # node has ever run on our database. Otherwise, only warn: we may simply be in another
-        # container, without access to the worker's SQLite file.
-        if nearby or match is Match.OTHER:
+        if is_foreign:
             self._node.refusal = f"{refusal} (see store_differs in the log of this process)"
         if not nearby and match is Match.OTHER and _is_file(ours) and _is_file(theirs.database):
             remedy = (

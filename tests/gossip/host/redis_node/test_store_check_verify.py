@@ -1,17 +1,20 @@
 """Which workers `WorkerCheck` accepts, on this machine and from earlier releases."""
 
+import os
 import socket
+import stat
 from dataclasses import replace
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 from structlog.testing import capture_logs
 
 from gossip.conf import load
-from gossip.host.redis import store_check
+from gossip.host import lookup
 from gossip.host.redis.store_check import WorkerCheck
 from gossip.rpc.client import WrongWorker
-from gossip.rpc.server import Address, Store
+from gossip.rpc.server import SOCKET, Store
 from gossip.runtime import registry
 from gossip.stores.location import database_name
 
@@ -38,9 +41,9 @@ def node(alias, tmp_path, monkeypatch):
 
 
 @pytest.fixture
-def nearby(tmp_path, monkeypatch):
+def nearby(tmp_path):
     """Return a function that describes a worker on this machine with the given database."""
-    monkeypatch.setattr(store_check, "local_address", lambda _: Address())
+    os.mknod(tmp_path / SOCKET, stat.S_IFSOCK)
     return lambda database: Store("a", 5, socket.gethostname(), str(tmp_path), str(database))
 
 
@@ -98,3 +101,39 @@ async def test_shell_rejects_worker_of_another_node(node, monkeypatch):
     node.node_id = "b"
     with pytest.raises(WrongWorker, match="another database"):
         await node.verify(ELSEWHERE)
+
+
+async def test_shell_with_unused_database_rejects_local_worker(node, nearby, tmp_path, monkeypatch):
+    monkeypatch.setattr(registry, "has_own_node", lambda: False)
+    node.incarnation = None
+    with pytest.raises(WrongWorker, match="another database"):
+        await node.verify(nearby(tmp_path / "other"))
+    # The site's own code must get the same explanation.
+    monkeypatch.setattr(lookup, "is_tested", lambda: False)
+    monkeypatch.setattr(lookup, "_project_node", lambda: node)
+    monkeypatch.setattr(registry, "development", lambda: None)
+    node.client = SimpleNamespace(connected=False, last_error="")
+    shell = lookup.Lookup()
+    assert shell.running() is None
+    assert "uses another database" in shell.why_no_node()
+
+
+async def test_local_worker_of_another_user_is_rejected(node, tmp_path, monkeypatch):
+    private, real = tmp_path / "private", Path.stat
+
+    def forbidding(path, **options):
+        # File modes don't stop root, who may be running the tests.
+        if path.parent == private:
+            raise PermissionError
+        return real(path, **options)
+
+    monkeypatch.setattr(Path, "stat", forbidding)
+    node.incarnation = None
+    with pytest.raises(WrongWorker, match="another database"):
+        await node.verify(Store("a", 5, socket.gethostname(), str(private), str(private / "db")))
+
+
+async def test_container_with_same_host_name_accepts_worker_whose_files_it_lacks(node, tmp_path):
+    node.incarnation = None
+    await node.verify(Store("a", 5, socket.gethostname(), str(tmp_path), str(tmp_path / "db")))
+    assert node.refusal == ""

@@ -1,6 +1,8 @@
 """The warning that `WorkerCheck` logs about a worker with another database."""
 
+import os
 import socket
+import stat
 from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 
@@ -10,7 +12,7 @@ from structlog.testing import capture_logs
 from gossip.conf import data_dir, load
 from gossip.host.redis import store_check
 from gossip.rpc.client import WrongWorker
-from gossip.rpc.server import Address, Store
+from gossip.rpc.server import SOCKET, Store
 
 
 @pytest.mark.parametrize(
@@ -21,7 +23,7 @@ from gossip.rpc.server import Address, Store
 async def test_warning_has_cause_only_if_worker_directory_was_already_reported(
     alias, tmp_path, monkeypatch, nearby, reported, cause
 ):
-    monkeypatch.setattr(store_check, "local_address", lambda _: Address())
+    os.mknod(tmp_path / SOCKET, stat.S_IFSOCK)
     monkeypatch.setattr(data_dir, "reported", {tmp_path} if reported else set())
     node = Mock()
     node.stored.contents = AsyncMock(return_value=Mock(node_id="b", incarnation=5))

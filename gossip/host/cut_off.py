@@ -31,6 +31,12 @@ TIMEOUT: Final = 3.0
 async def check(node: NodeSettings, role: Role) -> None:
     """Raise `StartRefused` if the node lacks a data directory, or would reject peers or clients."""
     data_dir.require(node)
+    # A site keeps running, because its own code doesn't need the HTTP API. So does a worker, which
+    # can't know which address the web server listens on.
+    serves_api = role.has_port and not node.embedded
+    # A node that is closed for another reason, such as a proxy, may still be useful to its peers.
+    if serves_api and node.exposure and replace(node, empty_token_variables=()).trusts_this_machine:
+        raise StartRefused(f"{node.exposure}. Give it a value, or unset it to run without tokens.")
     if _admits_only_local_peers(node, role):
         # A site may listen on any address for its visitors, even if it has no peers.
         if not (node.embedded or is_loopback(node.host)):
@@ -39,9 +45,6 @@ async def check(node: NodeSettings, role: Role) -> None:
             raise _needs_key(node, f"its GOSSIP_PUBLIC_URL is {node.gossip_public_url}")
         await _check_bootstrap_peers(node)
         await check_members(node, role)
-    # A site keeps running, because its own code doesn't need the HTTP API. So does a worker, which
-    # can't know which address the web server listens on.
-    serves_api = role.has_port and not node.embedded
     if serves_api and node.local_http and node.exposure and not node.has_tokens:
         # Suggest `HOST` only if the node would start with it.
         helps = not replace(node, host="0.0.0.0").exposure  # noqa: S104  # binds nothing

@@ -1,5 +1,6 @@
 """Tests for parsing and validating each of the node's environment variables."""
 
+from dataclasses import replace
 from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
@@ -152,7 +153,7 @@ def test_invalid_value_error_starts_with_variable_name() -> None:
 
 def test_blank_variable_counts_as_unset() -> None:
     everything = dict.fromkeys((variable.name for variable in VARIABLES), " ")
-    assert load(everything, CWD) == settings()
+    assert replace(load(everything, CWD), empty_token_variables=()) == settings()
 
 
 def test_relative_paths_are_resolved_against_working_directory() -> None:
@@ -873,3 +874,29 @@ def test_deliberately_short_times_cause_no_warning(environ):
 def test_time_in_seconds_causes_warning_next_to_time_in_milliseconds():
     [warning] = settings(GOSSIP_SUSPICION_TIMEOUT="30000", GOSSIP_INTERVAL="60").warnings
     assert "set it to 60000" in warning
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        *(("GOSSIP_API_TOKENS", text) for text in ("", " \n", "''", " , ,")),
+        ("GOSSIP_READ_TOKENS", ""),
+        ("GOSSIP_TOKENS_FILE", " "),
+    ],
+)
+def test_empty_token_variable_ends_trust_unless_access_is_local(name: str, text: str) -> None:
+    node = settings(**{name: text})
+    assert not node.trusts_this_machine
+    assert node.exposure == f"{name} is set but empty"
+    assert settings(**{name: text}, GOSSIP_HTTP_ACCESS="local").trusts_this_machine
+
+
+@pytest.mark.parametrize("name", ["GOSSIP_API_TOKENS", "GOSSIP_READ_TOKENS"])
+def test_short_token_is_refused_only_in_list_of_several(name: str) -> None:
+    message = refusal(**{name: "0123456789abcdef,zyxwvut"})
+    assert message.startswith(name)
+    assert "comma" in message
+    assert "0123" not in message
+    assert "zyx" not in message
+    assert settings(**{name: "0123456789abcdef,zyxwvuts"}).has_tokens
+    assert settings(**{name: "zyxwvut"}).has_tokens

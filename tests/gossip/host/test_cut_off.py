@@ -143,3 +143,22 @@ async def test_local_access_needs_host_only_in_process_with_port():
     assert "If there is no proxy, set HOST" in await refusal(environ)
     assert (await refusal(environ | {"PORT": "3002"})).endswith("GOSSIP_API_TOKENS too.")
     assert await refusal(environ | {"HOST": "0.0.0.0"}) == await refusal(environ, Role.WORKER) == ""
+
+
+@pytest.mark.parametrize("name", ["GOSSIP_API_TOKENS", "GOSSIP_READ_TOKENS", "GOSSIP_TOKENS_FILE"])
+async def test_empty_token_variable_stops_standalone_node_on_loopback(name):
+    assert (await refusal({name: ""})).startswith(f"{name} is set but empty")
+    assert await refusal({name: ""}, embedded=True) == await refusal({name: ""}, Role.WORKER) == ""
+
+
+@pytest.mark.parametrize(
+    "environ",
+    [
+        {"GOSSIP_HTTP_ACCESS": "local"},
+        {"GOSSIP_TOKENS_FILE": "tokens.toml"},
+        {"PUBLIC_URL": "https://node.example"},
+        {"HOST": "0.0.0.0"},
+    ],
+)
+async def test_empty_token_variable_does_not_stop_node_whose_access_it_does_not_change(environ):
+    assert await refusal({"GOSSIP_API_TOKENS": ""} | environ | WAYS_OUT[0]) == ""

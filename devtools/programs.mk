@@ -5,7 +5,8 @@
 # The system programs that tests with the `full` marker require.
 PROGRAMS := chromium postgresql redis-server nginx faketime prometheus curl openssl git ip cc node npm
 # Debian doesn't package these programs, so they are installed from conda-forge into the checkout.
-FETCHED := consul traefik
+# `new-nginx` is an nginx that forwards with HTTP/1.1 by default, which Debian's doesn't.
+FETCHED := consul traefik new-nginx
 
 # If a program is missing, pytest reports the tests that need it as skipped. The exception is
 # redis-server, for which the tests fall back to Valkey. The tests always start their own servers.
@@ -25,12 +26,14 @@ $(PROGRAMS):
 	found > /dev/null 2>&1 || echo "NOT TESTED: $@ was not found. To install it, run: apt-get install $$packages"
 
 .PHONY: $(FETCHED)
+new-nginx: PACKAGE := nginx>=1.30
+new-nginx: FILE := sbin/nginx
 $(FETCHED):
-	@found() { test -x $(FETCHED_TO)/$@/bin/$@ || command -v $@; }; \
+	@found() { test -x $(FETCHED_TO)/$@/$(or $(FILE),bin/$@) || command -v $@; }; \
 	found > /dev/null && exit; \
 	if command -v micromamba > /dev/null; then \
 		echo "$@ was not found. Installing it into $(FETCHED_TO) with micromamba."; \
-		micromamba create --quiet --yes --prefix "$$PWD/$(FETCHED_TO)/$@" -c conda-forge $@ > /dev/null; \
+		micromamba create --quiet --yes --prefix "$$PWD/$(FETCHED_TO)/$@" -c conda-forge "$(or $(PACKAGE),$@)" > /dev/null; \
 	fi; \
 	found > /dev/null || echo "NOT TESTED: $@ was not found. Add either $@ or micromamba to PATH."
 

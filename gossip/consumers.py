@@ -8,6 +8,7 @@ from django.conf import settings
 
 from gossip.conf import data_dir
 from gossip.core.context import CloseCode
+from gossip.core.members.dial_failures import SAME_KEY, TRUST_EVERY_USER
 from gossip.core.wire.addresses import place
 from gossip.runtime import registry
 from gossip.runtime.interfaces import Hub, OpenLink
@@ -16,6 +17,7 @@ from gossip.utils.asgi import Receive, Scope, Send
 from gossip.utils.client_identity import Client
 from gossip.utils.log import ThrottledWarnings
 from gossip.utils.open_streams import IN_REQUEST, STREAMS
+from gossip.utils.socket_owner import describe
 
 SERVICE_RESTART: Final = 1012
 TRY_AGAIN_LATER: Final = 1013
@@ -85,7 +87,8 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
         """Accept a peer's connection and hand it to the node.
 
         The connection is closed if it comes from a web page with a disallowed origin, if no node is
-        running, or if the node was deployed with development data.
+        running, if the node was deployed with development data, or if the peer runs as a user that
+        the node doesn't trust.
         """
         if not _origin_is_allowed(self.scope):
             await self.close()
@@ -103,6 +106,13 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
             _warnings.warn("peer_refused", detail=detail)
             # This close code tells a new node that a cluster exists, so it doesn't start its own.
             await self.close(CloseCode.NOT_ADMITTED, "this store is from development")
+        elif (user := _stranger(self.scope)) is not None:
+            detail = (
+                f"Rejected a peer that runs as {describe(user)}. Without a cluster key, this node"
+                f" admits only its own user and root. {SAME_KEY} {TRUST_EVERY_USER}"
+            )
+            _warnings.warn("peer_refused", detail=detail)
+            await self.close(CloseCode.NOT_ADMITTED, "not admitted: it runs as another user")
         else:
             self._link = hub.opened(
                 self,
@@ -208,6 +218,13 @@ def _is_local(scope: Scope) -> bool:
     # Nodes on one machine may share a bootstrap list whose names all lead to that machine.
     aliases = {place(url).host for url in node.bootstrap_peers}
     return node.trusts_this_machine and client.is_direct(aliases)
+
+
+def _stranger(scope: Scope) -> int | None:
+    """Return the user of a local peer, if that user needs a cluster key to join."""
+    node = settings.GOSSIP
+    is_checked = node.local_peers_only and not node.local_http and _is_local(scope)
+    return Client.of_scope(scope).stranger() if is_checked else None
 
 
 def _origin_is_allowed(scope: Scope) -> bool:

@@ -40,7 +40,7 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: 26
-      # The Makefile uses micromamba to install Consul and Traefik.
+      # The Makefile uses micromamba to install Consul, Traefik and a newer nginx.
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none

@@ -1,9 +1,10 @@
 """Decides who may read, write and listen, from a request's token, origin and address.
 
 Every client needs a token, unless it connects directly from a machine that the node trusts (see
-`NodeSettings.trusts_this_machine`). So a first try with curl just works, but a node is never open
-to the world. `GOSSIP_READ_ACCESS=open` lets anyone read. Listening to messages follows the same
-rules as writing, because messages are meant for the cluster's own programs.
+`NodeSettings.trusts_this_machine`), and runs as the node's user or as root. So a first try with
+curl just works, but a node is never open to the world. `GOSSIP_HTTP_ACCESS=local` trusts every user
+of the machine, and `GOSSIP_READ_ACCESS=open` lets anyone read. Listening to messages follows the
+same rules as writing, because messages are meant for the cluster's own programs.
 
 Web pages from other origins may neither read nor write, even with a token, unless their origin is
 in `GOSSIP_CORS_ORIGINS`. A browser hides the response from such a page, but the page can still tell
@@ -26,13 +27,20 @@ from django.http import HttpRequest
 from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 
 from gossip.api import policies
-from gossip.api.exceptions import ExposedWithoutTokens, NeedsTokens, OriginRefused, OutOfScope
+from gossip.api.exceptions import (
+    ExposedWithoutTokens,
+    NeedsTokens,
+    OriginRefused,
+    OtherUser,
+    OutOfScope,
+)
 from gossip.api.scopes import require_unscoped, rights_of
 from gossip.conf import NodeSettings
 from gossip.conf.tokens import UNLIMITED, Right, Rights, tokens_file
 from gossip.core.errors import ConfigurationError
 from gossip.utils.client_identity import Client
 from gossip.utils.process_detection import is_tested
+from gossip.utils.socket_owner import describe
 
 
 class AccessLevel(StrEnum):
@@ -106,7 +114,9 @@ def rights_in_probe(request: HttpRequest, node: NodeSettings) -> Rights:
 
 
 def _reader_rights(request: HttpRequest, node: NodeSettings) -> Rights:
-    if node.read_access == "open" and (not node.local_http or _is_direct(request)):
+    if node.read_access == "open" and (
+        not node.local_http or _is_direct(Client.of_request(request))
+    ):
         return UNLIMITED
     if not node.has_tokens:
         return _tokenless_rights(request, node)
@@ -159,10 +169,16 @@ def _writer_rights(request: HttpRequest, node: NodeSettings) -> Rights:
 
 def _tokenless_rights(request: HttpRequest, node: NodeSettings) -> Rights:
     """Authorize a request to a node that has no tokens."""
-    if node.trusts_this_machine and _is_direct(request):
-        return UNLIMITED
+    client = Client.of_request(request)
+    if node.trusts_this_machine and _is_direct(client):
+        if node.local_http or (user := client.stranger()) is None:
+            return UNLIMITED
+        raise OtherUser(
+            "Without a token, this node serves only its own user and root, but the caller runs as"
+            f" {describe(user)}"
+        )
     # A site's test client has no proxy, whatever the settings suggest.
-    if node.embedded and is_tested() and Client.of_request(request).is_local:
+    if node.embedded and is_tested() and client.is_local:
         return UNLIMITED
     if node.exposure:
         raise ExposedWithoutTokens(
@@ -173,8 +189,7 @@ def _tokenless_rights(request: HttpRequest, node: NodeSettings) -> Rights:
     )
 
 
-def _is_direct(request: HttpRequest) -> bool:
-    client = Client.of_request(request)
+def _is_direct(client: Client) -> bool:
     # Django's test client calls the host `testserver`.
     return client.is_direct() or (is_tested() and client.is_direct({"testserver"}))
 

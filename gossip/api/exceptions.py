@@ -24,6 +24,7 @@ from gossip.core.errors import (
     WriteUnanswered,
     WriteUnconfirmed,
 )
+from gossip.core.members.dial_failures import TRUST_EVERY_USER
 from gossip.services import (
     ForgetRefused,
     NoEngine,
@@ -111,6 +112,12 @@ class ExposedWithoutTokens(NeedsTokens):
         f"{NeedsTokens.hint} A standalone node without a proxy can set GOSSIP_HTTP_ACCESS=local"
         " instead, to serve only its own machine."
     )
+
+
+class OtherUser(NeedsTokens):
+    """The node has no tokens, and the client runs as neither the node's user nor root."""
+
+    hint = f"{NeedsTokens.hint} {TRUST_EVERY_USER}"
 
 
 class CompressedBody(UnsupportedMediaType):

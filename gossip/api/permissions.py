@@ -18,13 +18,14 @@ from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 
 from gossip.api import policies
 from gossip.api.access_rules import OPEN_LEVELS, READ_LEVELS, AccessLevel, authorize, valid_token
-from gossip.api.exceptions import RETRY_AFTER, OutOfScope
+from gossip.api.exceptions import RETRY_AFTER, OtherUser, OutOfScope
 from gossip.api.middleware import NOT_LOCAL, NOT_LOCAL_HINT
 from gossip.api.responses import empty, failure, retry_response
 from gossip.api.scopes import RIGHTS
 from gossip.conf import NodeSettings
 from gossip.core.errors import ConfigurationError
 from gossip.utils.client_identity import Client
+from gossip.utils.log import ThrottledWarnings
 
 BEARER_CHALLENGE = 'Bearer realm="gossip"'
 BASIC_CHALLENGE = 'Basic realm="gossip", charset="UTF-8"'
@@ -56,6 +57,8 @@ _ADMITTED: Final = "gossip.admitted"
 
 The value is a pair: the `RouteGuard` that allowed the request, and the node's settings at the time.
 """
+
+_warnings: Final = ThrottledWarnings()
 
 
 class RouteGuard:
@@ -129,6 +132,9 @@ class RouteGuard:
             }
             return self._refuse(request, 401, str(error), challenge)
         except PermissionDenied as error:
+            if isinstance(error, OtherUser):
+                # The client may never read the response.
+                _warnings.warn("client_refused", detail=f"{error}. {error.hint}")
             # A browser asks for another password only after a 401 response.
             asks_again = isinstance(error, OutOfScope) and self._shows_page(request)
             challenge = {"WWW-Authenticate": BASIC_CHALLENGE} if asks_again else {}

@@ -9,6 +9,7 @@ from gossip.core.health import Problem
 from gossip.core.stats import COUNTERS, MemberView, Overview, camel_case
 from gossip.dashboard import texts
 from gossip.dashboard.rows import duration, size
+from gossip.utils.socket_owner import can_identify_users
 
 
 class Fact(NamedTuple):
@@ -86,7 +87,7 @@ def _joiners() -> str:
     node = settings.GOSSIP
     if not node.local_peers_only:
         return texts.ADMISSION[node.admission]
-    return "nodes on this machine" if node.trusts_this_machine else "nobody, without a cluster key"
+    return _local("nodes") if node.trusts_this_machine else "nobody, without a cluster key"
 
 
 def _clients(*, anyone: bool) -> str:
@@ -96,7 +97,13 @@ def _clients(*, anyone: bool) -> str:
     if anyone and not node.local_http:
         return "anyone who can connect"
     local = anyone or node.trusts_this_machine
-    return "anyone on this machine" if local else "nobody, until you set GOSSIP_API_TOKENS"
+    return _local("anyone") if local else "nobody, until you set GOSSIP_API_TOKENS"
+
+
+def _local(everyone: str) -> str:
+    if settings.GOSSIP.local_http or not can_identify_users():
+        return f"{everyone} on this machine"
+    return "its own user and root, on this machine"
 
 
 def counters(now: Overview, watching: int) -> dict[str, list[CounterRow]]:

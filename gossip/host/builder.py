@@ -89,7 +89,12 @@ class EngineBuilder:
             node=Node(config, SystemRandom()),
             load=database.load,
             journal=database.journal,
-            dialer=WebsocketDialer(resolver, self._tls, admission=settings.admission),
+            dialer=WebsocketDialer(
+                resolver,
+                self._tls,
+                admission=settings.admission,
+                own_user_only=settings.local_peers_only and not settings.local_http,
+            ),
             fetcher=HttpFetcher(resolver, self._tls),
             offline_dir=settings.offline,
             rules=files if settings.cluster_keys_file or settings.members_file else None,

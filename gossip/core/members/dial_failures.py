@@ -19,6 +19,8 @@ OURSELVES: Final = "this node itself answers there"
 """The cause for a URL that leads back to this node."""
 UNPROVEN: Final = "this node rejected it"
 """The cause for a URL at which this node rejected the peer."""
+OTHER_USER: Final = "it runs as"
+"""The start of the cause for a local peer that runs as neither this node's user nor root."""
 REDIRECTED: Final = "it redirects to its GOSSIP_PUBLIC_URL"
 """The start of the cause for a URL that redirected us to an address that doesn't work."""
 URL_TAKEN: Final = "another node answers at our GOSSIP_PUBLIC_URL"
@@ -38,6 +40,11 @@ CLOSE_REASONS: Final = {
 SAME_KEY: Final = (
     "Give both nodes the same key (GOSSIP_CLUSTER_KEYS_FILE) and cluster name (GOSSIP_CLUSTER)."
 )
+TRUST_EVERY_USER: Final = (
+    "GOSSIP_HTTP_ACCESS=local trusts every user of the machine instead, but that also lets in the"
+    " visitors of any proxy on the machine."
+)
+"""The remedy that every refusal of another user offers, after a token or a cluster key."""
 NEW_ID: Final = "Give one node another NODE_ID or, if that isn't set, an empty data directory."
 
 ABSENT: Final = re.compile(
@@ -60,6 +67,10 @@ _ADVICE: Final = {
     f"^{URL_TAKEN}": "Set GOSSIP_PUBLIC_URL on each node to that node's own address.",
     f"^{OURSELVES}": "Correct the URL, unless its host name also leads to other nodes.",
     f"^{UNPROVEN}": SAME_KEY,
+    f"^{OTHER_USER}": (
+        f"Without a cluster key, this node joins only its own user and root. {SAME_KEY}"
+        f" {TRUST_EVERY_USER}"
+    ),
     f"^{CLOSE_REASONS[CloseCode.NOT_ADMITTED]}": SAME_KEY,
     f"^{CLOSE_REASONS[CloseCode.OWN_ID]}": NEW_ID,
     f"^{CLOSE_REASONS[CloseCode.SILENT]}": "Check that the server there is a gossipnode node.",

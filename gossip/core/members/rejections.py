@@ -14,10 +14,10 @@ NO_KEY: Final = (
     "it has no cluster key. Set GOSSIP_CLUSTER_KEYS_FILE there to a copy of this node's key file."
 )
 NO_KEY_HERE: Final = (
-    "this node has no cluster key. Without one, it admits only nodes that connect to `localhost`,"
-    " and none if it has tokens or may be behind a proxy. If that peer is one of your nodes, set"
-    " GOSSIP_CLUSTER_KEYS_FILE on both (see docs/operating/cluster-keys.md). If you are upgrading a"
-    " cluster that has no key, set GOSSIP_ADMISSION=off instead."
+    "this node has no cluster key. Without one, it admits only nodes that connect to `localhost`"
+    " as its own user or root, and none if it has tokens or may be behind a proxy. If that peer is"
+    " one of your nodes, set GOSSIP_CLUSTER_KEYS_FILE on both (see docs/operating/cluster-keys.md)."
+    " If you are upgrading a cluster that has no key, set GOSSIP_ADMISSION=off instead."
 )
 WANTS_ANOTHER: Final = (
     "it is looking for another node, which used to have this node's address. If both nodes belong"

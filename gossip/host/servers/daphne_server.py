@@ -37,6 +37,7 @@ from gossip.utils.client_identity import CONNECTION, Connection
 from gossip.utils.http_errors import error_json
 from gossip.utils.loopback import is_loopback, is_loopback_address
 from gossip.utils.redaction import HIDDEN
+from gossip.utils.socket_owner import OtherEnd
 from gossip.utils.stderr import unblocked
 from gossip.utils.unix_sockets import claim
 
@@ -100,7 +101,9 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
         request, whose context variables the new request must not inherit.
         """
         address = getattr(protocol.transport.getPeer(), "host", "")
-        scope[CONNECTION] = Connection(address, (self.proxy_forwarded_address_header or "").lower())
+        header = (self.proxy_forwarded_address_header or "").lower()
+        other_end = getattr(protocol.transport, "other_end", None)  # An HTTP/2 stream has none.
+        scope[CONNECTION] = Connection(address, header, other_end)
         return self._context.copy().run(super().create_application, protocol, scope)
 
     def listen_success(self, port: Any) -> None:
@@ -276,6 +279,11 @@ class _Socket(ProtocolWrapper):  # type: ignore[misc] # Twisted's types are not 
 
     def connectionMade(self) -> None:  # noqa: N802
         self.transport.bufferSize = READ_SIZE
+        ends = self.transport.getPeer(), self.transport.getHost()
+        # The addresses of a Unix socket have neither attribute.
+        self.other_end = OtherEnd(
+            *((getattr(it, "host", ""), getattr(it, "port", 0)) for it in ends)
+        )
         self.transport.registerProducer(self.output, True)
         # Hide `ISSLTransport`, because Autobahn rejects a TLS transport that isn't an instance of
         # Twisted's own class.

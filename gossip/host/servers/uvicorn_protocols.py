@@ -29,6 +29,7 @@ from gossip.transport.tls import FollowedTls
 from gossip.utils.client_identity import Connection
 from gossip.utils.http_errors import error_json
 from gossip.utils.log import ThrottledWarnings
+from gossip.utils.socket_owner import OtherEnd
 
 MAX_LINK_FRACTION: Final = 0.4
 """The fraction of the sockets that may be WebSockets. The rest is reserved for HTTP clients.
@@ -228,7 +229,10 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
 
     def connection_made(self, transport: Any) -> None:
         """Count the socket and start its deadline, before any TLS handshake."""
-        self.identity = Connection((transport.get_extra_info("peername") or ("",))[0])
+        peer = transport.get_extra_info("peername") or ("",)
+        self.identity = Connection(
+            peer[0], "", OtherEnd(peer, transport.get_extra_info("sockname"))
+        )
         self.socket = Socket(transport, self.sockets.admission)
         if not self.sockets.admit(self.socket):
             transport.abort()

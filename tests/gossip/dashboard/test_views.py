@@ -498,7 +498,9 @@ GIVES_UP = {"bootstrap_peers": ("ws://b/ws",), "found_after_given": True}
         ({"bootstrap_peers": ("ws://b/ws",), "found_after": None}, "waits for its bootstrap"),
         ({"local_http": True}, "Who can read anyone on this machine"),
         ({"local_http": True}, "Who can write anyone on this machine"),
-        ({}, "Who can join nodes on this machine"),
+        ({"local_http": True}, "Who can join nodes on this machine"),
+        ({}, "Who can join its own user and root, on this machine"),
+        ({}, "Who can write its own user and root, on this machine"),
         ({"public_url": "https://b.example", "read_access": "open"}, "Who can write nobody"),
         (
             {"api_tokens": frozenset({"a-secret"})},

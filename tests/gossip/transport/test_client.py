@@ -18,6 +18,7 @@ from gossip.runtime.interfaces import DialRefused
 from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT, UNPROVEN_LIMIT
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.resolver import Resolver
+from gossip.utils import socket_owner
 from tests.support.fakes.fake_hub import Link, Listening
 from tests.support.fakes.loop_clock import advance_clock
 from tests.support.network.ports import free_port
@@ -331,3 +332,25 @@ async def test_missing_pongs_close_connection_unless_peer_is_sending_data() -> N
             await until(serving.done)
         finally:
             connection.transport.abort()
+
+
+@pytest.mark.skipif(not socket_owner.can_identify_users(), reason="NOT TESTED: needs sock_diag")
+async def test_dialer_trusts_only_own_user_if_asked_to(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def is_trusted(*, own_user_only: bool) -> bool:
+        hub = Listening()
+        async with peer(lambda connection: until(lambda: hub.links or refused)) as port:
+            dialer = WebsocketDialer(Resolver(), own_user_only=own_user_only)
+            try:
+                await dialer(dial(f"ws://127.0.0.1:{port}/ws"), hub)
+            except DialRefused as error:
+                refused.append(str(error))
+        return any(link.remote_is_loopback for link in hub.links)
+
+    refused: list[str] = []
+    assert await is_trusted(own_user_only=True)
+    monkeypatch.setattr(socket_owner, "_owner", lambda *_: socket_owner.UNKNOWN)
+    assert not await is_trusted(own_user_only=True)
+    monkeypatch.setattr(socket_owner, "_owner", lambda *_: 54_321)
+    assert await is_trusted(own_user_only=False)
+    assert not await is_trusted(own_user_only=True)
+    assert refused == ["it runs as the user 54321"]

@@ -1,6 +1,8 @@
 """Runs nginx with the configuration from the manual, adapted to a test's ports and files."""
 
+import grp
 import os
+import pwd
 import re
 import signal
 import ssl
@@ -69,6 +71,9 @@ class Nginx:
     def start(self) -> None:
         """Start the server and wait until it listens."""
         command = [self._program, "-p", str(self._directory), "-c", "nginx.conf"]
+        if os.geteuid() == 0:
+            # conda-forge's nginx defaults to the group `nobody`, which Debian doesn't have.
+            command += ["-g", f"user nobody {grp.getgrgid(pwd.getpwnam('nobody').pw_gid).gr_name};"]
         self._process = start_process(command)
         eventually(self._listens)
 
@@ -106,9 +111,11 @@ class Nginx:
 
 
 @contextmanager
-def nginx(upstream: Sequence[int], edit: Callable[[str], str] = str) -> Iterator[Nginx]:
+def nginx(
+    upstream: Sequence[int], edit: Callable[[str], str] = str, program: str = ""
+) -> Iterator[Nginx]:
     """Run a server during the block. Skips the test if nginx is missing."""
-    program = system.program("nginx", path=f"{os.environ['PATH']}:/usr/sbin")
+    program = program or system.program("nginx", path=f"{os.environ['PATH']}:/usr/sbin")
     with TemporaryDirectory(prefix="nginx-") as directory:
         # If the test runs as root, nginx's workers run as another user.
         Path(directory).chmod(0o755)

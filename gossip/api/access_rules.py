@@ -26,14 +26,8 @@ from django.conf import settings
 from django.http import HttpRequest
 from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 
-from gossip.api import policies
-from gossip.api.exceptions import (
-    ExposedWithoutTokens,
-    NeedsTokens,
-    OriginRefused,
-    OtherUser,
-    OutOfScope,
-)
+from gossip.api import exceptions, policies
+from gossip.api.exceptions import OriginRefused, OutOfScope
 from gossip.api.scopes import require_unscoped, rights_of
 from gossip.conf import NodeSettings
 from gossip.conf.tokens import UNLIMITED, Right, Rights, tokens_file
@@ -114,9 +108,8 @@ def rights_in_probe(request: HttpRequest, node: NodeSettings) -> Rights:
 
 
 def _reader_rights(request: HttpRequest, node: NodeSettings) -> Rights:
-    if node.read_access == "open" and (
-        not node.local_http or _is_direct(Client.of_request(request))
-    ):
+    is_open = node.read_access == "open"
+    if is_open and (not node.local_http or _is_direct(Client.of_request(request))):
         return UNLIMITED
     if not node.has_tokens:
         return _tokenless_rights(request, node)
@@ -173,7 +166,7 @@ def _tokenless_rights(request: HttpRequest, node: NodeSettings) -> Rights:
     if node.trusts_this_machine and _is_direct(client):
         if node.local_http or (user := client.stranger()) is None:
             return UNLIMITED
-        raise OtherUser(
+        raise exceptions.OtherUser(
             "Without a token, this node serves only its own user and root, but the caller runs as"
             f" {describe(user)}"
         )
@@ -181,10 +174,10 @@ def _tokenless_rights(request: HttpRequest, node: NodeSettings) -> Rights:
     if node.embedded and is_tested() and client.is_local:
         return UNLIMITED
     if node.exposure:
-        raise ExposedWithoutTokens(
+        raise exceptions.ExposedWithoutTokens(
             f"This node serves nobody without a token, because {node.exposure}"
         )
-    raise NeedsTokens(
+    raise exceptions.NeedsTokens(
         "Without a token, this node serves only direct requests to localhost, in HTTP/1.1 or later"
     )
 

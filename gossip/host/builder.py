@@ -82,6 +82,7 @@ class EngineBuilder:
             lock_timeout=0.0 if settings.redis_url is None else TAKEOVER_TIMEOUT,
         )
         resolver = Resolver(allow=settings.dial_allow, deny=settings.dial_deny)
+        own_user_only = settings.local_peers_only and not settings.local_http
         components = EngineComponents(
             config=config,
             # Use secure random numbers, because authentication challenges must be unique and
@@ -90,10 +91,7 @@ class EngineBuilder:
             load=database.load,
             journal=database.journal,
             dialer=WebsocketDialer(
-                resolver,
-                self._tls,
-                admission=settings.admission,
-                own_user_only=settings.local_peers_only and not settings.local_http,
+                resolver, self._tls, admission=settings.admission, own_user_only=own_user_only
             ),
             fetcher=HttpFetcher(resolver, self._tls),
             offline_dir=settings.offline,

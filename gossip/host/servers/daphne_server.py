@@ -281,9 +281,8 @@ class _Socket(ProtocolWrapper):  # type: ignore[misc] # Twisted's types are not 
         self.transport.bufferSize = READ_SIZE
         ends = self.transport.getPeer(), self.transport.getHost()
         # The addresses of a Unix socket have neither attribute.
-        self.other_end = OtherEnd(
-            *((getattr(it, "host", ""), getattr(it, "port", 0)) for it in ends)
-        )
+        theirs, ours = ((getattr(end, "host", ""), getattr(end, "port", 0)) for end in ends)
+        self.other_end = OtherEnd(theirs, ours)
         self.transport.registerProducer(self.output, True)
         # Hide `ISSLTransport`, because Autobahn rejects a TLS transport that isn't an instance of
         # Twisted's own class.

@@ -230,9 +230,8 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
     def connection_made(self, transport: Any) -> None:
         """Count the socket and start its deadline, before any TLS handshake."""
         peer = transport.get_extra_info("peername") or ("",)
-        self.identity = Connection(
-            peer[0], "", OtherEnd(peer, transport.get_extra_info("sockname"))
-        )
+        other_end = OtherEnd(peer, transport.get_extra_info("sockname"))
+        self.identity = Connection(peer[0], other_end=other_end)
         self.socket = Socket(transport, self.sockets.admission)
         if not self.sockets.admit(self.socket):
             transport.abort()

@@ -96,7 +96,11 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
         # Accept even if no node is running, because a rejected handshake can't carry the "try again
         # later" close code.
         await self.accept()
-        if (hub := _hub()) is None:
+        try:
+            hub, user = _hub(), _stranger(self.scope)
+        except OSError:
+            hub = user = None
+        if hub is None:
             await self.close(TRY_AGAIN_LATER)
         elif data_dir.is_deployed_from_development(node := settings.GOSSIP):
             detail = (
@@ -106,7 +110,7 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
             _warnings.warn("peer_refused", detail=detail)
             # This close code tells a new node that a cluster exists, so it doesn't start its own.
             await self.close(CloseCode.NOT_ADMITTED, "this store is from development")
-        elif (user := _stranger(self.scope)) is not None:
+        elif user is not None:
             detail = (
                 f"Rejected a peer that runs as {describe(user)}. Without a cluster key, this node"
                 f" admits only its own user and root. {SAME_KEY} {TRUST_EVERY_USER}"

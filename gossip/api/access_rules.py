@@ -102,7 +102,7 @@ def authorize(request: HttpRequest, need: AccessLevel, node: NodeSettings) -> Ri
 
 def rights_in_probe(request: HttpRequest, node: NodeSettings) -> Rights:
     """Return the client's rights to read, or `STRANGER` if it may not read."""
-    with suppress(NotAuthenticated, PermissionDenied, ConfigurationError):
+    with suppress(NotAuthenticated, PermissionDenied, ConfigurationError, OSError):
         return _reader_rights(request, node)
     return STRANGER
 

@@ -140,10 +140,12 @@ class RouteGuard:
             challenge = {"WWW-Authenticate": BASIC_CHALLENGE} if asks_again else {}
             status = 401 if asks_again else 403
             return self._refuse(request, status, str(error), challenge, getattr(error, "hint", ""))
-        except ConfigurationError:
-            # The tokens file can't be loaded. This happens only in a Django site, which keeps
-            # running when its node fails to start. The node's log has the details.
+        except (ConfigurationError, OSError) as error:
+            # The tokens file fails to load only in a Django site, which keeps running when its node
+            # fails to start. The node's log has the details.
             why = "The node can't load GOSSIP_TOKENS_FILE"
+            if isinstance(error, OSError):
+                why = f"The node can't look up the caller's user at the moment ({error.strerror})"
             return retry_response(request, why) or self._refuse(request, 503, why, RETRY_AFTER)
         request.META[_ADMITTED] = self, node
         return None

@@ -43,14 +43,12 @@ class OtherEnd:
     def stranger(self) -> int | None:
         """Return the owner's user ID or `UNKNOWN`, unless the owner is our own user or root.
 
-        On a system that can't identify users, nobody is a stranger.
+        On a system that can't identify users, nobody is a stranger. Raises `OSError` if this
+        lookup fails, for example because the process has no free file descriptor.
         """
         if self._is_trusted or not can_identify_users():
             return None
-        try:
-            user = _owner(self._theirs, self._ours)
-        except OSError:
-            return UNKNOWN
+        user = _owner(self._theirs, self._ours)
         self._is_trusted = user in (0, os.geteuid())
         return None if self._is_trusted else user
 

@@ -2,9 +2,11 @@
 
 import json
 import os
+import resource
 import socket
 import sys
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from http.client import HTTPConnection
 
 import pytest
 from websockets.exceptions import ConnectionClosed
@@ -210,3 +212,19 @@ def test_own_user_is_served_in_sandbox(tmp_path, python, warnings):
         assert request(port, "PUT", "/v1/kv/banner", body=b"1")[0] == 200
         assert can_join(port)
         assert process.text.count("can't tell which user") == warnings
+
+
+def test_node_without_free_descriptors_asks_its_own_user_to_retry(tmp_path):
+    with NodeProcess(free_port(), tmp_path / "node") as node:
+        client = HTTPConnection("127.0.0.1", node.port, timeout=DEADLINE)
+        with closing(client):
+            # A probe needs no lookup. Its response shows that the connection was accepted.
+            client.request("GET", "/healthz")
+            client.getresponse().read()
+            limits = resource.prlimit(node.pid, resource.RLIMIT_NOFILE)
+            resource.prlimit(node.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+            client.request("GET", "/gossip/data")
+            response = client.getresponse()
+            resource.prlimit(node.pid, resource.RLIMIT_NOFILE, limits)
+            assert response.status == 503
+            assert b"Too many open files" in response.read()

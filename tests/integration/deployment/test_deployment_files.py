@@ -37,6 +37,7 @@ from tests.support.waiting import DEADLINE, eventually
 
 TOKEN = "a-token-of-the-test"
 OTHERS = {
+    *("PYTHONUNBUFFERED", "SUDO_USER", "DJANGO_SETTINGS_MODULE"),
     *("POSTGRES_DB", "POSTGRES_PASSWORD", "POSTGRES_USER"),  # of the database's own image
     "PYTHONDONTWRITEBYTECODE",
     *("CERT_NONE", "PROTOCOL_TLS_CLIENT"),  # constants in the health check

@@ -1,10 +1,14 @@
 """Runs the commands of docs/operating/cluster-keys.md."""
 
+import shlex
+import sys
 from contextlib import ExitStack
 from functools import partial
+from pathlib import Path
 
 import pytest
 
+from tests.support.clients.cli_process import COMMAND
 from tests.support.docs.manual_shell import CheckoutShell
 from tests.support.network.network_namespace import (
     Machine,
@@ -22,6 +26,13 @@ pytestmark = pytest.mark.full
 
 def test_cluster_key_commands_print_documented_output(manual_shell: CheckoutShell) -> None:
     program("curl")
+    manual_shell.install("gossipnode", COMMAND)
+    # Use this test's Python environment, and keep make from installing into it.
+    programs = shlex.quote(str(Path(sys.executable).parent))
+    manual_shell.replacements |= {
+        "make key": f"make --old-file=venv-runtime key BIN={programs}",
+        "sudo ": "",
+    }
     manual_shell.run_pages("docs/operating/cluster-keys.md")
 
 

@@ -29,6 +29,7 @@ pytestmark = pytest.mark.full
 PAGE = "docs/operating/maintenance.md"
 COMMANDS = commands(PAGE)
 MAINTENANCE, MOVE, COMPARISON = COMMANDS[:6], COMMANDS[6:-1], COMMANDS[-1]
+UNITS = "gossipnode-worker@1 gossipnode-daphne@3001"
 TOKEN = "a-token-that-can-read-all-keys"
 
 
@@ -77,9 +78,11 @@ def run_on(shell: ManualShell, node: NodeProcess, *typed: Command) -> None:
     shell.ports = {"3001": node.port}
     shell.execute("export GOSSIP_URL=http://localhost:3001")
     for command in typed:
-        if command.text == "systemctl enable --now gossipnode":
+        if command.text == f"systemctl enable --now {UNITS}":
             node.start()
-        elif command.text == "systemctl disable --now gossipnode":
+        elif command.text == "make install":
+            node.bring_up()
+        elif command.text == f"systemctl disable --now {UNITS}":
             assert node.stop() == 0
         else:
             assert "systemctl" not in command.text

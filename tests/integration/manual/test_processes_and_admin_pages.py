@@ -1,10 +1,8 @@
-"""Runs the commands of docs/operating/processes.md and docs/operating/admin.md.
-
-The recipe with systemd units is tested in tests/integration/deployment/test_daphne_units.py.
-"""
+"""Runs the commands of docs/operating/processes.md and docs/operating/admin.md."""
 
 import re
 import socket
+import sys
 from contextlib import closing
 
 import pytest
@@ -32,6 +30,8 @@ def test_documented_admin_user_sees_write_to_daphne_and_worker_without_redis(
         Command("curl -s http://localhost:3004/gossip/health", '…"status":"healthy"…'),
     ):
         manual_shell.run_example(command)
+    manual_shell.install("gossipnode-manage", [sys.executable, "manage.py"])
+    manual_shell.replacements["sudo "] = ""
     manual_shell.run_pages("docs/operating/admin.md")
     gossipnode = ".venv/bin/python -m gossipnode"
     manual_shell.run_example(Command(f"{gossipnode} set flags/dark on --url http://localhost:3004"))

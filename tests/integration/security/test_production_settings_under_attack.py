@@ -53,7 +53,8 @@ def url(address: str) -> str:
 def variables(keys: Path, own: str, first: str) -> dict[str, str]:
     """Return the manual's production settings, with this test's addresses and cluster key file."""
     block = code_blocks(text_of("docs/operating/start.md"), "ini")[0]
-    shown = dict(line.split("=") for line in block.splitlines())
+    shown = dict(line.replace("'", "").split("=") for line in block.splitlines())
+    del shown["GOSSIP_REDIS_URL"]  # These nodes are single processes.
     ours = {
         "GOSSIP_NODE_NAME": f"node{own.rpartition('.')[2]}",
         "GOSSIP_PUBLIC_URL": url(own),

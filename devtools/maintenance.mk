@@ -2,7 +2,7 @@
 # variables. A line that starts with `##@` becomes a heading in `make help`.
 
 ##@ More tests
-.PHONY: test-full test-rest coverage
+.PHONY: test-full test-rest coverage check-shell
 
 ALL := -o testpaths=tests
 
@@ -18,6 +18,9 @@ coverage: venv-dev ## Run the tests and report line and branch coverage (pytest 
 	@$(BIN)/coverage erase
 	@$(subst -m pytest,-m coverage run -m pytest,$(PYTEST)) $(ALL) $(ARGS); status=$$?; \
 		$(BIN)/coverage combine --quiet && $(BIN)/coverage report && exit $$status
+
+check-shell: shellcheck ## Check the shell scripts with ShellCheck
+	git grep -lzE '^#!/(bin/sh|usr/bin/env bash)$$' -- ':!*.py' ':!*.md' | xargs -0 shellcheck
 
 ##@ Other versions of the dependencies
 .PHONY: test-lowest
@@ -60,7 +63,7 @@ dist: venv-dist ## Build the wheel and the sdist in dist/, and check them
 	rm -rf $(INSTALLED)
 
 ##@ Benchmarks and long-running tests
-.PHONY: bench soak prove-convergence prove-state prove-members prove-new-seeds prove-crash prove-replacement prove-upgrade prove-detector prove-sizes prove-split prove-hostile
+.PHONY: bench soak prove-convergence prove-state prove-members prove-new-seeds prove-crash prove-replacement prove-upgrade prove-install prove-detector prove-sizes prove-split prove-hostile
 
 # Run the benchmarked nodes in an environment with only the runtime dependencies. Some libraries
 # import optional packages if they are installed, so the development tools would increase a node's
@@ -94,6 +97,14 @@ prove-replacement: venv-dev ## Test a rolling replacement of five real nodes wit
 
 prove-upgrade: venv-dev ## Test rolling upgrades of up to 80 real nodes from the last release during writes
 	@$(CLEAN) $(BIN)/python -m tests.compatibility.interop.prove_upgrade $(ARGS)
+
+# The hosts install a clone of HEAD, so commit your changes first. They have no network, so pip
+# uses the wheels that are built here.
+HOSTS := build/hosts
+prove-install: venv-dev git ip debootstrap systemd-nspawn ## Install, break and upgrade three hosts with real systemd (as root)
+	@test -e $(HOSTS)/image/etc/pip.conf || sh tests/long/install/hosts.sh $(HOSTS) image
+	@$(BIN)/python -m pip wheel --quiet --wheel-dir $(HOSTS)/wheels -c $(CONSTRAINTS) -r requirements.txt
+	@$(CLEAN) $(BIN)/python -m pytest -v -x -p no:schemathesis tests/long/install/prove_install.py $(ARGS)
 
 prove-detector: venv-dev ## Check that hours of packet loss don't cause a live member to be removed
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_detector $(ARGS)

@@ -4,17 +4,20 @@
 
 # The system programs that tests with the `full` marker require.
 PROGRAMS := chromium postgresql redis-server nginx faketime prometheus curl openssl git ip cc node npm
+# Only `make check-shell` and `make prove-install` need these.
+OTHER_PROGRAMS := shellcheck debootstrap systemd-nspawn
 # Debian doesn't package these programs, so they are installed from conda-forge into the checkout.
 # `new-nginx` is an nginx that forwards with HTTP/1.1 by default, which Debian's doesn't.
 FETCHED := consul traefik new-nginx
 
 # If a program is missing, pytest reports the tests that need it as skipped. The exception is
 # redis-server, for which the tests fall back to Valkey. The tests always start their own servers.
-.PHONY: $(PROGRAMS)
+.PHONY: $(PROGRAMS) $(OTHER_PROGRAMS)
+systemd-nspawn: PACKAGE := systemd-container
 ip: PACKAGE := iproute2
 cc: PACKAGE := gcc libc6-dev
 node: PACKAGE := nodejs
-$(PROGRAMS):
+$(PROGRAMS) $(OTHER_PROGRAMS):
 	@found() { command -v $@ || ls -d /usr/lib/$@/*/bin/initdb || ls /usr/sbin/$@; }; \
 	found > /dev/null 2>&1 && exit; \
 	packages="$(or $(PACKAGE),$@)"; \

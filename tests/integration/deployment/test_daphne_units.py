@@ -1,4 +1,4 @@
-"""Follows the recipe in docs/operating/processes.md: Daphne, a worker and Redis on each machine.
+"""Runs Daphne, a worker and Redis on two machines, with the node.env that `make install` writes.
 
 The test takes the place of systemd. It runs each unit's command with that unit's variables, but
 without its user and its sandbox.
@@ -14,18 +14,18 @@ import httpx
 import pytest
 from websockets.sync.client import connect
 
+from tests.integration.deployment.installer_sandbox import SETTINGS, sandbox
 from tests.integration.deployment.strangers import READS, assert_cannot_join
-from tests.integration.deployment.systemd_units import FILES, assignments, load_unit
+from tests.integration.deployment.systemd_units import FILES, load_unit
 from tests.support.child_process import (
     ROOT,
     BackgroundProcess,
     clean_environment,
     run_command,
+    run_python,
 )
 from tests.support.clients.admin_browser import SUPERUSER, Browser
 from tests.support.clients.node_client import Client, Peer
-from tests.support.docs.manual import Command, code_blocks, console_blocks, text_of
-from tests.support.docs.manual_shell import ManualShell
 from tests.support.network.network_namespace import (
     Machine,
     add_switch,
@@ -40,12 +40,8 @@ from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full
 
-PAGE = "docs/operating/processes.md"
-HEADING = "Run Daphne, a worker and Redis"
-RECIPE = text_of(PAGE).split(f"\n## {HEADING}\n")[1].partition("\n## ")[0]
-DAPHNE, WORKER = re.findall(r"(?m)^systemctl enable --now (\S+) (\S+)$", RECIPE)[0]
+DAPHNE, WORKER = "gossipnode-daphne@3001", "gossipnode-worker@1"
 SHIPPED = (FILES / "node.env").read_text()
-THIRD_PEER = ",ws://10.0.0.3:3001/ws"
 
 
 class Server(ExitStack):
@@ -63,16 +59,13 @@ class Server(ExitStack):
             "/opt/gossipnode": str(ROOT),
             "/var/lib/gossipnode": str(self.directory / "state"),
             "/etc/gossipnode/cluster.keys": str(directory / "cluster.keys"),
-            "/etc/gossipnode/node.env": str(self.directory / "node.env"),
+            "unix:///run/gossipnode/redis.sock": "redis://localhost:6379/0",
         }
         self.node_env = self.localize(node_env)
-        (self.directory / "node.env").write_text(self.node_env)
         self.processes = {}
         self.redis = Valkey(self.directory)
         self.redis.port = 6379
         self.callback(self.redis.kill)
-        self.shell = self.enter_context(self.run(lambda: ManualShell(self.directory, **SUPERUSER)))
-        self.shell.install("gossipnode", [sys.executable, "-m", "gossipnode"])
 
     def localize(self, text):
         return re.sub("|".join(map(re.escape, self.paths)), lambda it: self.paths[it[0]], text)
@@ -99,9 +92,10 @@ class Server(ExitStack):
         return self.run(lambda: eventually(attempt))
 
     def create_admin_user(self):
-        [commands] = code_blocks(text_of("docs/operating/start.md"), "shell", "cd /opt/gossipnode")
-        commands = commands.replace("runuser -u gossipnode -- .venv/bin/python", sys.executable)
-        self.shell.run(Command(f"{self.localize(commands).strip()} --noinput --email ''", "…"))
+        variables = load_unit(WORKER, self.node_env).variables | SUPERUSER
+        env = clean_environment(**{key: self.localize(text) for key, text in variables.items()})
+        command = "manage.py", "createsuperuser", "--noinput", "--email", ""
+        self.run(lambda: run_python(*command, env=env))
 
     def public_ports(self):
         """Return the addresses on which this machine listens, except for loopback addresses."""
@@ -110,42 +104,30 @@ class Server(ExitStack):
         return {each for each in addresses if not each.startswith(("127.", "[::1]"))}
 
 
-def edited_node_env(number):
-    """Return the shipped node.env with the recipe's changes, for a cluster of two machines."""
-    [deleted] = re.findall(r"Delete the `(\w+)` line", RECIPE)
-    [block] = code_blocks(RECIPE, "ini")
-    name, url, *shared = block.replace(THIRD_PEER, "").splitlines()
-    own = name.replace("node1", f"node{number}"), url.replace("10.0.0.1", f"10.0.0.{number}")
-    replaced = {deleted, *assignments(block)}
-    kept = [line for line in SHIPPED.splitlines() if line.partition("=")[0] not in replaced]
-    return "\n".join([*kept, *own, *shared, ""])
+def installed_node_env(machine, address):
+    machine.reset()
+    machine.run(f"make install ADDRESS={address} PEERS=10.0.0.1,10.0.0.2 KEYS=/run/cluster.keys")
+    return machine.path(SETTINGS).read_text()
 
 
-def test_recipe_shows_commands_of_units():
-    [shown] = code_blocks(RECIPE, "text")
-    commands = (" ".join(load_unit(name, edited_node_env(1)).command) for name in (DAPHNE, WORKER))
-    assert [f"/opt/gossipnode/.venv/bin/{line}" for line in shown.splitlines()] == list(commands)
+def test_installed_settings_build_closed_cluster_that_survives_restart_of_each_process(tmp_path):
+    with sandbox() as machine:
+        files = [installed_node_env(machine, f"10.0.0.{number}") for number in (1, 2)]
+    in_own_network(lambda: run_cluster(tmp_path, *files))
 
 
-def test_recipe_builds_closed_cluster_that_survives_restart_of_each_process(tmp_path):
-    skip_without_own_network()
-    program("curl")
-    program("ss")
-    in_own_network(lambda: follow_recipe(tmp_path))
-
-
-def follow_recipe(directory):
+def run_cluster(directory, first_env, second_env):
     add_switch("10.0.0.9")
     with_key(directory)
     with (
-        Server(1, directory, edited_node_env(1)) as first,
-        Server(2, directory, edited_node_env(2)) as second,
+        Server(1, directory, first_env) as first,
+        Server(2, directory, second_env) as second,
         closing(Browser(NodeProcess(3001, directory / "unused"))) as browser,
     ):
         start_cluster(first, second)
         first.create_admin_user()
         first.run(browser.log_in)
-        assert "node2" in first.run(lambda: browser.get("/admin/gossip/peerrow/"))
+        assert "10.0.0.2" in first.run(lambda: browser.get("/admin/gossip/peerrow/"))
         for server in first, second:
             assert_closed(server)
             assert server.ask(Client.data) == {"banner": "Back soon"}
@@ -173,7 +155,7 @@ def follow_recipe(directory):
 
 
 def start_cluster(first, second):
-    """Start the processes in opposite orders on the two machines, and run the recipe's checks."""
+    """Start the processes in opposite orders on the two machines, and write a key."""
     first.run(first.redis.start)
     first.start(DAPHNE)
     first.ask(lambda client: client.get("/healthz"))
@@ -183,10 +165,7 @@ def start_cluster(first, second):
     second.run(second.redis.start)
     for server in first, second:
         server.ask(Client.is_ready)
-    for server, commands in zip((first, second), console_blocks(PAGE, HEADING), strict=True):
-        for command in commands:
-            shown = command.shown.replace("2 of 2", "1 of 1")
-            server.shell.run(command._replace(shown=shown), within=DEADLINE)
+    first.ask(lambda client: client.post("banner", "Back soon").status == 201)
 
 
 def write(server, key):

@@ -37,7 +37,8 @@ from tests.support.waiting import DEADLINE, eventually
 
 TOKEN = "a-token-of-the-test"
 OTHERS = {
-    *("PYTHONUNBUFFERED", "SUDO_USER", "DJANGO_SETTINGS_MODULE"),
+    *("DJANGO_SETTINGS_MODULE", "LC_ALL", "SSL_CERT_FILE", "SUDO_USER"),  # of other programs
+    "GOSSIP_URL",  # of the `gossipnode` command
     *("POSTGRES_DB", "POSTGRES_PASSWORD", "POSTGRES_USER"),  # of the database's own image
     "PYTHONDONTWRITEBYTECODE",
     *("CERT_NONE", "PROTOCOL_TLS_CLIENT"),  # constants in the health check
@@ -294,7 +295,7 @@ def test_deployment_files_use_only_known_variables(file: str) -> None:
 @pytest.mark.parametrize("unit", sorted(path.name for path in FILES.glob("*@.service")))
 def test_systemd_units_share_hardening_and_always_restart(unit: str) -> None:
     def shared_options(name: str) -> dict[str, str]:
-        own = {"Description", "After", "Environment", "ExecStart"}
+        own = {"Description", "After", "AssertPathExistsGlob", "Environment", "ExecStart"}
         return {option: value for option, value in options_of(name).items() if option not in own}
 
     assert shared_options(unit) == shared_options("gossipnode.service")

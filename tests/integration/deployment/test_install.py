@@ -77,6 +77,7 @@ def with_undo(change, undo):
         ),
         ("make install", "Run: make install ADDRESS="),
         (f"{INSTALL} KEYS=", "Run: make install ADDRESS="),
+        (f"{INSTALL} KEYS=missing", "/opt/gossipnode/missing doesn't exist"),
         (f"{INSTALL} KEYS=Makefile", "Makefile has no cluster key"),
         (f"echo gossipkey_{'A' * 48} > /run/bad; {INSTALL} KEYS=/run/bad", "damaged key"),
         (f"{INSTALL} LAYOUT=split", "LAYOUT must be"),

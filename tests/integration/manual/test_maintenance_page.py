@@ -78,7 +78,7 @@ def run_on(shell: ManualShell, node: NodeProcess, *typed: Command) -> None:
     shell.ports = {"3001": node.port}
     shell.execute("export GOSSIP_URL=http://localhost:3001")
     for command in typed:
-        if command.text == f"systemctl enable --now {UNITS}":
+        if command.text == f"systemctl enable --now gossipnode-redis {UNITS}":
             node.start()
         elif command.text == "make install":
             node.bring_up()

@@ -5,8 +5,9 @@ every ASGI process that uses `gossip.embed`. One change therefore calls your rec
 of these processes. Use receivers for work such as clearing a local cache, and not for work that
 must happen only once, such as sending an email.
 
-No signals are sent in `manage.py rungossip --offline`, in a standalone node's `--no-web` process,
-or by the in-memory node of a test.
+No signals are sent in `manage.py rungossip --offline`, or in a standalone node's `--no-web`
+process. The in-memory node of a test sends signals only for the messages and gaps that the test
+delivers.
 
 Connect your receivers before the process starts serving, for example in `AppConfig.ready`. The
 `sender` argument is always `None`.

@@ -2,8 +2,9 @@
 
 Tests don't need a running node. Under `manage.py test`, pytest and `python -m unittest`,
 `gossip.services` uses an in-memory node, and each test's writes are undone before the next test.
-That node applies the same rules as a real one, but has no network or database and sends no signals.
-Its node ID is `test-node`, and you can use it from any thread or event loop.
+That node applies the same rules as a real one, but has no network or database. It sends signals
+only for `MemoryNode.deliver` and `MemoryNode.deliver_gap`. Its node ID is `test-node`, and you can
+use it from any thread or event loop.
 
 Use `override_entries` to set keys for a test. To fake other members and their messages, use
 `memory_node`, or the pytest fixture `gossip`, which provides the same `MemoryNode`. The fixture is

@@ -3,6 +3,7 @@
 import os
 import secrets
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from typing import Any
 
@@ -14,9 +15,11 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.stats import MemberView
 from gossip.core.user_messages.items import REPLIES
 from gossip.runtime import registry
-from gossip.runtime.streams.listeners import Message
+from gossip.runtime.streams.listeners import Gap, Message, Topics, to_listener_item
+from gossip.runtime.tasks import running_loop
 from gossip.runtime.timers import instant
 from gossip.services.validation import checked_identifier, checked_string, plain_string, value_text
+from gossip.signals import message_received, messages_missed
 from gossip.testing.isolation import ISOLATION, ScopedEngine
 from gossip.testing.loop import BackgroundLoop
 from gossip.testing.messages import Responder
@@ -94,6 +97,10 @@ class MemoryNode:
     def deliver(self, sender: str, topic: str, value: object, *, query: bool = False) -> None:
         """Deliver a message to your listeners, as if another member had sent it to all members.
 
+        The receivers of `gossip.signals.message_received` are called before this method returns,
+        and an exception in a receiver is raised here. If an async test has receivers that use the
+        ORM, call this method through `sync_to_async`, so that they share the test's transaction.
+
         Args:
             sender: The node ID of the sender. An unknown sender is added as an active member.
             topic: The topic of the message.
@@ -118,10 +125,13 @@ class MemoryNode:
             sender, checked_identifier("topic", topic), value_text(value), "", reply
         )
         self._ensure_member(sender)
-        self._background.run(self._engine.deliver(message))
+        self._deliver(message)
 
     def deliver_gap(self, sender: str) -> None:
         """Deliver a `Gap` to your listeners, as if messages from another member had been lost.
+
+        This also sends `gossip.signals.messages_missed`, in the same way as `deliver` sends its
+        signal.
 
         Args:
             sender: The node ID of the member whose messages were lost.
@@ -135,8 +145,16 @@ class MemoryNode:
             ...     print(next(messages))
             Gap(sender='till-1')
         """
-        gap = user_messages.DeliveryGap(plain_string(sender))
-        self._background.run(self._engine.deliver(gap))
+        self._deliver(user_messages.DeliveryGap(plain_string(sender)))
+
+    def _deliver(self, item: user_messages.DeliveredMessage | user_messages.DeliveryGap) -> None:
+        self._background.run(self._engine.deliver(item))
+        if running_loop() is None:
+            _send_signal(to_listener_item(item))
+            return
+        # Django can't wait for async receivers in a thread that is running an event loop.
+        with ThreadPoolExecutor(1) as thread:
+            thread.submit(_send_signal, to_listener_item(item)).result()
 
     def answer(self, node_id: str, topic: str, answer: Responder) -> None:
         """Make a fake member reply to the queries with a topic, for as long as it is active.
@@ -193,6 +211,13 @@ class MemoryNode:
                 yield
         finally:
             recorder.sent, recorder.responders = sent, responders
+
+
+def _send_signal(item: Message | Gap) -> None:
+    if isinstance(item, Gap):
+        messages_missed.send(None, node_id=item.sender)
+    elif Topics().covers(item):
+        message_received.send(None, message=item)
 
 
 _current: list[MemoryNode] = []

@@ -9,6 +9,7 @@ from asgiref.sync import sync_to_async
 from django.db import connections
 
 from gossip import background, services, signals
+from gossip.core.user_messages import DeliveredMessage, DeliveryGap
 from gossip.runtime import registry
 from gossip.runtime.streams import listeners, watch
 from gossip.runtime.tasks import Tasks
@@ -205,16 +206,20 @@ async def test_signals_are_sent_for_received_and_missed_messages(
     def missed(node_id: str | None, **_: Any) -> None:
         heard.append(node_id)
 
+    async def deliver(*items) -> None:
+        # Bypass `node.deliver`, which would send the signals itself.
+        await asyncio.to_thread(node._background.run, node._engine.deliver(*items))
+
+    node.set_member("b")
     message_received.connect(received)
     messages_missed.connect(missed)
     sending = asyncio.create_task(send_messages())
     try:
         await until(lambda: services.listener_counts().watching == 1)
-        node.deliver("b", "add", 1, query=True)
-        node.deliver_gap("b")
+        await deliver(DeliveredMessage("b", "add", b"1", "", "_reply/1"), DeliveryGap("b"))
         await until(lambda: heard == ["b"])
         assert [(each.to, each.data) for each in node.sent] == [("b", 2)]
-        node.deliver("b", "large", "x" * 5_000)
+        await deliver(DeliveredMessage("b", "large", b'"%b"' % (b"x" * 5_000)))
         await until(lambda: heard == ["b", None])
     finally:
         sending.cancel()

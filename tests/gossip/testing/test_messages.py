@@ -11,6 +11,7 @@ import pytest
 from gossip import services
 from gossip.runtime.streams import listeners, watchers
 from gossip.services import EntryFault, Gap, Message, Outgoing, SendRefused, WatchEnded
+from gossip.signals import message_received, messages_missed
 from gossip.testing import MemoryNode, memory_node
 from tests.support.waiting import eventually
 
@@ -230,3 +231,42 @@ async def test_member_tag_change_notifies_watchers_and_matches_tag_filter(node: 
         change = await anext(changes)
     assert (change.kind, change.tags) == ("peer_updated", {"role": "signer"})
     assert [view.record.node_id for view in await services.amembers(tag="role=signer")] == ["b"]
+
+
+@pytest.fixture
+def heard() -> Iterator[list[object]]:
+    """Connect a synchronous receiver that replies, and async receivers that record their input."""
+    heard: list[object] = []
+
+    def double(message, **_):
+        services.reply(message, message.data * 2)
+
+    async def record(message=None, node_id=None, **_):
+        heard.append(message.data if message else node_id)
+
+    pairs = [(message_received, double), (message_received, record), (messages_missed, record)]
+    for signal, receiver in pairs:
+        signal.connect(receiver)
+    yield heard
+    for signal, receiver in pairs:
+        signal.disconnect(receiver)
+
+
+def test_deliver_calls_signal_receivers_before_returning(node: MemoryNode, heard) -> None:
+    node.deliver("b", "double", 21, query=True)
+    node.deliver("b", "_reply/1", "only for the caller of ask()")
+    node.deliver_gap("b")
+    assert heard == [21, "b"]
+    assert [(each.to, each.data) for each in node.sent] == [("b", 42)]
+
+
+async def test_deliver_calls_signal_receivers_in_async_test(node: MemoryNode, heard) -> None:
+    node.deliver("b", "double", 21, query=True)
+    assert heard == [21]
+    assert [each.data for each in node.sent] == [42]
+
+
+@pytest.mark.usefixtures("heard")
+def test_deliver_raises_exception_of_signal_receiver(node: MemoryNode) -> None:
+    with pytest.raises(TypeError, match="NoneType"):
+        node.deliver("b", "double", None, query=True)

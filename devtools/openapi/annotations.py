@@ -90,7 +90,11 @@ _KEY: Final = OpenApiParameter(
     "key",
     {"type": "string", "minLength": 1, "maxLength": LIMITS.key},
     "path",
-    description=f"The key, 1 to {LIMITS.key} bytes, percent-encoded. A final slash must be `%2F`",
+    description=(
+        f"The key, 1 to {LIMITS.key} bytes, such as `flags/sale`. Don't encode it in this form or"
+        " for a generated client. If you build the URL yourself, percent-encode the key, including"
+        " a final slash"
+    ),
 )
 _CONDITIONS: Final = (
     _header(
@@ -325,7 +329,7 @@ OPERATIONS: Final = {
             409: OpenApiResponse(ErrorSerializer, "The member is still connected. Stop it first"),
         },
         (400, 401, 403, 503),
-        [OpenApiParameter("id", str, "path", description="The `nodeId`, percent-encoded")],
+        [OpenApiParameter("id", str, "path", description="The member's `nodeId`")],
     ),
     "GET /gossip/stats": OperationSpec(
         "cluster", _ok("Stats", "The counters", stats=serializers.StatsSerializer())

@@ -113,14 +113,17 @@ def _reader_rights(request: HttpRequest, node: NodeSettings) -> Rights:
         return UNLIMITED
     if not node.has_tokens:
         return _tokenless_rights(request, node)
-    token = _bearer(request) or _password(request)
+    token = bearer_token(request) or _password(request)
     if _is_one_of(token, node.api_tokens | node.read_tokens):
         return UNLIMITED
     if rights := _scoped_rights(token, node):
         return rights
+    is_login = _authorization(request)[0] == "basic"
+    hint = ". The password that you sent isn't one of these tokens"
     raise NotAuthenticated(
         f"Reading needs a token from GOSSIP_API_TOKENS or GOSSIP_READ_TOKENS{_file_hint(node)}, as"
-        f" a bearer token or as the password of any user{_authorization_hint(request)}"
+        " a bearer token or as the password of any user"
+        f"{hint if is_login else _authorization_hint(request)}"
     )
 
 
@@ -147,7 +150,7 @@ def _writer_rights(request: HttpRequest, node: NodeSettings) -> Rights:
         raise OriginRefused(f"A page from {origin} can't write to this node")
     if not node.has_tokens:
         return _tokenless_rights(request, node)
-    token = _bearer(request)
+    token = bearer_token(request)
     if _is_one_of(token, node.api_tokens):
         return UNLIMITED
     if _is_one_of(token, node.read_tokens):
@@ -192,7 +195,7 @@ def valid_token(request: HttpRequest, node: NodeSettings) -> policies.Token | No
 
     Call this only after `RouteGuard` has allowed the request.
     """
-    if (rights := _token_rights(_bearer(request) or _password(request), node)) is None:
+    if (rights := _token_rights(bearer_token(request) or _password(request), node)) is None:
         return None
     return policies.Token(rights.name, is_enforced=rights.scope == rights_of(request).scope)
 
@@ -209,7 +212,7 @@ def may_identify_user(request: HttpRequest) -> bool:
     # Ignore an unreadable tokens file here. `RouteGuard` responds with an error if it needs the
     # file.
     with suppress(ConfigurationError):
-        if _token_rights(_bearer(request), settings.GOSSIP) is not None:
+        if _token_rights(bearer_token(request), settings.GOSSIP) is not None:
             return False
     return "Cookie" in request.headers or "Authorization" in request.headers
 
@@ -283,7 +286,8 @@ def _authorization_hint(request: HttpRequest) -> str:
             )
 
 
-def _bearer(request: HttpRequest) -> bytes:
+def bearer_token(request: HttpRequest) -> bytes:
+    """Return the request's bearer token without checking it, or empty bytes if it has none."""
     scheme, given = _authorization(request)
     return given.encode() if scheme == "bearer" else b""
 

@@ -127,10 +127,7 @@ class RouteGuard:
         try:
             request.META[RIGHTS] = authorize(request, need, node)
         except NotAuthenticated as error:
-            challenge = {
-                "WWW-Authenticate": BASIC_CHALLENGE if need in READ_LEVELS else BEARER_CHALLENGE
-            }
-            return self._refuse(request, 401, str(error), challenge)
+            return self._unauthenticated(request, need, str(error))
         except PermissionDenied as error:
             if isinstance(error, OtherUser):
                 # The client may never read the response.
@@ -149,6 +146,14 @@ class RouteGuard:
             return retry_response(request, why) or self._refuse(request, 503, why, RETRY_AFTER)
         request.META[_ADMITTED] = self, node
         return None
+
+    def _unauthenticated(self, request: HttpRequest, need: AccessLevel, why: str) -> HttpResponse:
+        if need not in READ_LEVELS and "Gossip-Page" in request.headers:
+            # This is a write from the status page. After a 401, the browser would drop the login
+            # with which it reads that page.
+            return failure(403, why, reason="unauthenticated")
+        challenge = BASIC_CHALLENGE if need in READ_LEVELS else BEARER_CHALLENGE
+        return self._refuse(request, 401, why, {"WWW-Authenticate": challenge})
 
     def _shows_page(self, request: HttpRequest) -> bool:
         return self.serves_page and "text/html" in request.headers.get("Accept", "")

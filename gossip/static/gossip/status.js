@@ -101,7 +101,7 @@ async function keepDrafts(fresh) {
       found.dataset.kept = "elsewhere";
     } else {
       kept.dataset.own = "";
-      if (row.dataset.kept !== "missing") form.querySelector(".said").textContent = "";
+      if (row.dataset.kept !== "missing") say(form.querySelector(".said"));
       row.dataset.kept = "missing";
       Object.assign(form.dataset, { tag: "", href: form.dataset.href.split("?")[0] });
     }
@@ -123,6 +123,7 @@ async function look() {
     [shown, answered, title] = [number, new Date(), fresh.title];
     prepare(fresh);
     merge(document.body, fresh.body);
+    reviewConfirmations();
     reach();
   } catch (status) {
     if (number > shown) reach(status === 401 || status === 403 ? "denied" : "gone");
@@ -174,13 +175,53 @@ document.addEventListener("input", ({ target }) => {
 
 // Editing keys
 //
-// The page asks for the access token, and keeps it until the node rejects it or the tab is closed.
+// The page asks for the access token, and keeps it until the node rejects it, the user clicks
+// "Forget token" or the tab is closed.
 // A form with unsaved text has the attribute `data-draft`: the version that the text is based on.
 
 const TOKEN = "gossip-token";
 
 // The version at which each form was first focused. A user may not notice a later update.
 const focused = new WeakMap();
+// The action that each form's message offers to repeat for any version: "Save" or "Delete".
+const offered = new WeakMap();
+// The forms with a failed write that the node may have applied anyway.
+const uncertain = new WeakSet();
+// The elements that confirm a write, each with a function that returns whether that is still true.
+const confirmations = new Map();
+
+function say(place, text = "") {
+  confirmations.delete(place);
+  offered.delete(place.closest("form"));
+  place.textContent = text;
+}
+
+function confirmWrite(form, removes, key, version) {
+  const row = form.closest(".entry");
+  const place = removes || row?.dataset.kept ? at("outcome") : form.querySelector(".said");
+  say(place, place.id ? `${removes ? "Deleted" : "Saved"} ${key}.` : "Saved.");
+  const tag = () => rowIn(document, key)?.querySelector("form").dataset.tag;
+  const shouldBeListed = !removes && !row?.dataset.kept && tag();
+  confirmations.set(place, () => (tag() ? tag().startsWith(`${version}-`) : !shouldBeListed));
+}
+
+function reviewConfirmations() {
+  for (const [place, isTrue] of confirmations) {
+    if (!isTrue()) say(place, place.closest(".entry") ? "This key has changed since you saved it." : "");
+  }
+}
+
+function keepToken(token) {
+  if (token) sessionStorage.setItem(TOKEN, token); else sessionStorage.removeItem(TOKEN);
+  at("forget-token").hidden = !token;
+}
+
+if (at("forget-token")) keepToken(sessionStorage.getItem(TOKEN));
+at("forget-token")?.addEventListener("click", () => keepToken(""));
+
+window.addEventListener("beforeunload", (event) => {
+  if (document.querySelector("[data-draft]")) event.preventDefault();
+});
 
 document.addEventListener("focusin", ({ target: { form } }) => {
   if (form?.matches(".write") && !focused.has(form)) focused.set(form, form.dataset.tag);
@@ -189,13 +230,15 @@ document.addEventListener("focusin", ({ target: { form } }) => {
 document.addEventListener("input", ({ target: { form, name } }) => {
   if (!form?.matches(".write") || name === "token") return;
   form.dataset.draft ??= focused.get(form) ?? form.dataset.tag;
-  form.querySelector(".said").textContent = at("outcome").textContent = "";
+  say(form.querySelector(".said"));
+  say(at("outcome"));
 });
 
 document.addEventListener("reset", ({ target: form }) => {
   delete form.dataset.draft;
   focused.delete(form);
-  form.querySelector(".said").textContent = "";
+  uncertain.delete(form);
+  say(form.querySelector(".said"));
 });
 
 // Browsers normalize the path segments "." and "..", even if the dots are percent-encoded. For those
@@ -203,9 +246,10 @@ document.addEventListener("reset", ({ target: form }) => {
 const pathOf = (key) => `gossip/data${key === "." || key === ".." ? "%2F" : "/"}${encodeURIComponent(key)}`;
 
 function write(form, removes, tag, token) {
-  const headers = { "Content-Type": "application/json" };
+  // With `Gossip-Page`, the node rejects a token with 403. A 401 would end the browser's login.
+  const headers = { "Content-Type": "application/json", "Gossip-Page": "status" };
   if (token) headers.Authorization = `Bearer ${token}`;
-  if (tag) headers["If-Match"] = `"${tag}"`; else headers["If-None-Match"] = "*";
+  if (tag) headers["If-Match"] = tag === "*" ? tag : `"${tag}"`; else headers["If-None-Match"] = "*";
   const options = { headers, signal: AbortSignal.timeout(WRITE_WITHIN) };
   // Keep the `ttl` parameter in the form's URL, because a PUT without it would remove the expiry.
   const path = form.dataset.href ?? pathOf(form.elements.key.value);
@@ -217,40 +261,50 @@ function lock(form, locked) {
   for (const field of form.elements) field[field.matches("button") ? "disabled" : "readOnly"] = locked;
 }
 
-async function save(form, removes, tag = form.dataset.draft ?? focused.get(form) ?? form.dataset.tag) {
+async function save(form, removes, tag) {
   const said = form.querySelector(".said");
   const token = form.elements.token?.value.trim() ?? sessionStorage.getItem(TOKEN) ?? "";
   const ask = (why) => askForToken(said, token ? `That token wasn't accepted. ${why}` : "", () => save(form, removes, tag));
+  if (!token && !form.elements.token && at("view").hasAttribute("data-needs-token")) return ask();
   if (/[^ -~]/.test(token)) return ask("It contains a character that isn't ASCII, such as a curly quote.");
-  said.textContent = at("outcome").textContent = "";
+  say(said);
+  say(at("outcome"));
   lock(form, true);
+  const key = form.elements.key?.value ?? named(form.closest(".entry"));
   const answer = await write(form, removes, tag, token).catch(() => null);
   const told = await answer?.json().catch(() => null);
   if (answer?.ok && removes) form.reset();
   if (answer?.ok || answer?.status === 412) await look(); // Fetch the current value and its version.
   lock(form, false);
-  if (answer?.status === 401 || (token && told?.reason === "forbidden")) return ask(told?.message.replaceAll("`", "") ?? "");
-  if (token) sessionStorage.setItem(TOKEN, token);
+  if (answer?.status === 401 || told?.reason === "unauthenticated" || (token && told?.reason === "forbidden")) {
+    return ask(told?.message.replaceAll("`", "") ?? "");
+  }
+  keepToken(token);
   if (answer?.ok) {
     form.reset(); // Otherwise, the field would keep the typed text even if the value changes later.
-    const row = form.closest(".entry");
-    if (removes || row?.dataset.kept) at("outcome").textContent = `${removes ? "Deleted" : "Saved"} ${named(row)}.`;
-    else said.textContent = "Saved.";
+    confirmWrite(form, removes, key, told?.version);
   } else if (answer?.status === 412) {
-    // The next attempt may replace only the version that the user can see now.
+    // If the user edits the text first, the next attempt may replace only the version shown now.
     focused.delete(form);
     if ("draft" in form.dataset) form.dataset.draft = form.dataset.tag;
-    said.textContent = conflict(form, removes);
+    const action = removes ? "Delete" : "Save";
+    say(said, conflict(form, action, uncertain.delete(form)));
+    if (form.dataset.tag) offered.set(form, action);
   } else {
-    said.textContent = explain(told) ?? "The node does not respond, so your change may or may not have been saved. Check the key when the node is back.";
+    if (told?.effect !== "none") uncertain.add(form);
+    const why = explain(told) ?? "The node didn't respond, so your change may or may not have been saved. Check the key's value.";
+    // Say when this happened, because the message stays after the node has recovered.
+    say(said, answer?.status < 500 ? why : `Attempt at ${new Date().toLocaleTimeString()}: ${why}`);
   }
 }
 
-function conflict({ dataset: { href, tag } }, removes) {
-  if (!href) return "Nothing was saved, because this key already exists. To change it, find it in the list.";
-  if (!tag) return "Nothing was saved, because this key no longer exists. Save again to create it, without an expiry.";
-  const why = "because somebody else changed this key. Its current value is shown above.";
-  return removes ? `Nothing was deleted, ${why}` : `Nothing was saved, ${why} Save again to replace that value with yours.`;
+function conflict({ dataset: { href, tag } }, action, mayBeOwn) {
+  const refused = `Nothing was ${action === "Delete" ? "deleted" : "saved"}${mayBeOwn ? " this time" : ""}, because`;
+  const cause = mayBeOwn ? ", probably as a result of your earlier attempt" : "";
+  if (!href) return `${refused} this key already exists${cause}. To change it, find it in the list.`;
+  if (!tag) return `${refused} this key no longer exists. Save again to create it, without an expiry.`;
+  const change = mayBeOwn ? `this key has changed${cause}` : "somebody else changed this key";
+  return `${refused} ${change}. Its current value is shown above. ${action} again to go ahead, even if the value changes once more.`;
 }
 
 // Return an error's message followed by its hint, or undefined if the node sent no error.
@@ -259,11 +313,12 @@ function explain(error) {
 }
 
 function askForToken(said, why, retry) {
-  sessionStorage.removeItem(TOKEN);
+  keepToken("");
   const label = document.createElement("label");
   const input = Object.assign(document.createElement("input"), { type: "password", name: "token", autocomplete: "off" });
   label.append("Type a token from GOSSIP_API_TOKENS and press Enter: ", input);
-  said.replaceChildren(why, label);
+  say(said, why);
+  said.append(label);
   input.focus();
   input.addEventListener("keydown", (event) => {
     if (event.key !== "Enter") return;
@@ -272,12 +327,20 @@ function askForToken(said, why, retry) {
   });
 }
 
+// The second half of a double click must not count as a second try after a conflict.
+document.addEventListener("click", (event) => {
+  if (event.detail > 1 && event.target.matches(".write button")) event.preventDefault();
+});
+
 document.addEventListener("submit", (event) => {
   event.preventDefault();
   const form = event.target;
   if (!form.classList.contains("write")) return search(form);
   const removes = event.submitter?.name === "delete";
-  if (!removes || confirm("Delete this key on all nodes?")) save(form, removes);
+  // A second try accepts any version, because a busy key changes before the user can click again.
+  const repeats = offered.get(form) === (removes ? "Delete" : "Save");
+  const tag = repeats ? "*" : form.dataset.draft ?? focused.get(form) ?? form.dataset.tag;
+  if (!removes || confirm("Delete this key on all nodes?")) save(form, removes, tag);
 });
 
 // Charts

@@ -148,7 +148,7 @@ def test_saved_message_disappears_on_typing(visit: Visit, node: NodeProcess) -> 
     expect(row.locator(".said")).to_be_empty()
 
 
-def test_second_concurrent_change_is_also_reported(visit: Visit, node: NodeProcess) -> None:
+def test_conflict_is_reported_again_after_another_edit(visit: Visit, node: NodeProcess) -> None:
     row = editing(visit, node, "twice/k")
     for theirs in ("second", "third"):
         node.client.set("twice/k", theirs)
@@ -157,6 +157,7 @@ def test_second_concurrent_change_is_also_reported(visit: Visit, node: NodeProce
             save(row)
         assert node.client.data()["twice/k"] == theirs
         expect(row.get_by_role("status")).to_contain_text("somebody else changed this key")
+        row.get_by_label("New value").fill(f'"mine and {theirs}"')
 
 
 @pytest.mark.parametrize(("button", "done"), [("Save", "Saved."), ("Delete", "Deleted focused/k.")])

@@ -34,7 +34,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "layer": {"core", "rpc", "services", "utils"},
     "background": {"core", "runtime", "utils"},
     "signals": {"background", "core", "services"},
-    "testing": {"core", "runtime", "services", "utils"},
+    "testing": {"core", "runtime", "services", "signals", "utils"},
     "testing_plugin": {"testing", "utils"},
     "api": {"conf", "core", "formats", "services", "utils"},
     "templatetags": {"core", "services", "utils"},

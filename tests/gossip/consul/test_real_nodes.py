@@ -115,7 +115,7 @@ def test_new_node_responds_with_503_until_initial_sync_completes(tmp_path: Path)
 
     def is_provisional() -> bool:
         with suppress(OSError):
-            return new.client.read("route").status == 404
+            return "first node" in new.client.read("route").json["message"]
         return False
 
     def has_the_route() -> bool:

@@ -4,7 +4,6 @@ The database contains the node's own writes as soon as they are acknowledged, an
 peers usually 50 to 250 ms after they arrive. If a row is damaged, the admin displays only its key.
 """
 
-from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 from urllib.parse import unquote
@@ -13,7 +12,12 @@ from django.contrib import admin, messages
 from django.contrib.admin.models import DELETION, LogEntry
 from django.contrib.admin.utils import quote
 from django.contrib.admin.views.main import ChangeList
-from django.core.exceptions import BadRequest, PermissionDenied
+from django.core.exceptions import (
+    BadRequest,
+    ImproperlyConfigured,
+    PermissionDenied,
+    ValidationError,
+)
 from django.db import DatabaseError, router
 from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
@@ -23,26 +27,25 @@ from django.utils.html import format_html
 from gossip import services
 from gossip.admin import changelist
 from gossip.admin.changelist import MAX_ROWS, alias
+from gossip.admin.entry_delete import delete_confirmed, delete_selected
 from gossip.admin.entry_form import EntryForm, has_value
 from gossip.admin.entry_list import (
     COLUMN_FILTERS,
     NOT_CAUGHT_UP,
     EntryActionForm,
     EntryList,
-    delete_selected,
     has_caught_up,
+    intact_entries,
 )
+from gossip.admin.entry_table import prepare_table
 from gossip.admin.entry_value import for_editing
 from gossip.admin.hints import explain
-from gossip.admin.live import NO_NODE, GossipAdmin, member_names
+from gossip.admin.live import GossipAdmin, member_names, warn_about_health
 from gossip.core.errors import GossipError, WriteUnanswered
 from gossip.core.replica.entries import Entry
 from gossip.dashboard.rows import moment, preview, short_id
 from gossip.models import EntryRow
-from gossip.services import dispatch
 from gossip.stores.damage import damaged_keys
-from gossip.stores.integrity import RowDamaged, entry_from_row
-from gossip.stores.row_scan import select_keys
 from gossip.utils.escaping import in_text, literal, visible
 
 LISTED_VALUE_LENGTH: Final = 80
@@ -57,6 +60,10 @@ class _Unchanged(Exception):
     def __init__(self, key: str) -> None:
         super().__init__(key)
         self.key = key
+
+
+class _Rejected(Exception):
+    """Raised by `save_model()` with an error and the form's data, to show the form again."""
 
 
 class _Unreadable(services.Unavailable):
@@ -80,6 +87,7 @@ class EntryAdmin(GossipAdmin):
 
     class Media:
         css = {"all": ("gossip/admin_entries.css",)}  # noqa: RUF012  # Django requires a dictionary.
+        js = ("gossip/admin_entries.js",)
 
     form = EntryForm
     list_per_page = 100
@@ -105,16 +113,16 @@ class EntryAdmin(GossipAdmin):
 
     def changelist_view(self, request: HttpRequest, extra_context: Any = None) -> HttpResponse:
         """Return the list, or an explanation if the node's tables can't be read."""
-        # Call the node before reading its tables. In development, the first call starts the node,
-        # which creates the tables.
-        with suppress(*NO_NODE):
-            dispatch.running_node()
-        dispatch.check_store()
+        prepare_table()
         try:
             context = {"title": "Entries", **(extra_context or {})}
             return super().changelist_view(request, context)
         except DatabaseError as error:
             return self.nothing_to_show(request, error)
+
+    def warn(self, request: HttpRequest) -> None:
+        """Add the health warning, and say if the values on the page may be out of date."""
+        warn_about_health(request, without_worker="The values shown here may be out of date.")
 
     def lookup_allowed(self, lookup: str, value: str, request: HttpRequest) -> bool:  # noqa: ARG002
         """Allow only the list's filters. A regex lookup could hold the GIL and block the node."""
@@ -139,7 +147,7 @@ class EntryAdmin(GossipAdmin):
         None if the row is damaged, and `row.names` maps node IDs to member names.
         """
         page = super().get_changelist_instance(request)
-        intact = _intact_entries([row.key for row in page.result_list])
+        intact = intact_entries([row.key for row in page.result_list])
         names = member_names() if intact else {}
         for row in page.result_list:
             row.key, row.entry, row.names = alias(row.key), intact.get(row.key), names
@@ -155,7 +163,7 @@ class EntryAdmin(GossipAdmin):
         """
         if not (self.has_view_or_change_permission(request) or self.has_delete_permission(request)):
             raise PermissionDenied
-        dispatch.check_store()
+        prepare_table()
         if _is_damaged(literal(object_id)):
             raise _Unreadable("damaged", f"the stored entry of {object_id!r} is damaged")
         row = super().get_object(request, literal(object_id), from_field)
@@ -229,18 +237,19 @@ class EntryAdmin(GossipAdmin):
         return format_html('{} <div class="quiet">{}</div>', name, origin)
 
     def get_readonly_fields(self, _request: HttpRequest, obj: Any = None) -> tuple[str, ...]:
-        """Make everything except the value read-only once the entry exists."""
+        """Make everything except the value and the expiry read-only once the entry exists."""
         if obj is None:
             return ()
         return "key", "readonly_value", "version", "written", "writer", "expires"
 
     def get_fields(self, request: HttpRequest, obj: Any = None) -> tuple[Any, ...]:
         """Return the fields of the add page, the change page or the read-only page."""
-        editable = "value", "as_text", "seen"
+        editable = "value", "as_text", "expiry", "seen"
         if obj is None:
             return "key", *editable, "seen_key"
-        value = editable if self.has_change_permission(request, obj) else ("readonly_value",)
-        return "key", *value, "version", "written", "writer", "expires"
+        may_change = self.has_change_permission(request, obj)
+        value = editable if may_change else ("readonly_value", "expires")
+        return "key", *value, "version", "written", "writer"
 
     def get_form(self, request: HttpRequest, *arguments: Any, **options: Any) -> Any:
         """Return the form class, with `may_change` set from the user's change permission.
@@ -249,6 +258,7 @@ class EntryAdmin(GossipAdmin):
         """
         form: Any = super().get_form(request, *arguments, **options)
         form.may_change = self.has_change_permission(request)
+        form.rejected = vars(request).get("gossip_rejected")
         return form
 
     def changeform_view(
@@ -273,7 +283,12 @@ class EntryAdmin(GossipAdmin):
         # that character as `_25`.
         object_id = object_id and unquote(object_id)
         try:
-            response = view(request, object_id, form_url, extra_context)
+            try:
+                response = view(request, object_id, form_url, extra_context)
+            except _Rejected as rejected:
+                # Django can't show the form after `save_model()`, so run the view a second time.
+                vars(request)["gossip_rejected"] = rejected.args
+                response = view(request, object_id, form_url, extra_context)
         except _Unchanged as unchanged:
             return self._report_unchanged(request, unchanged.key)
         except services.Unavailable as error:
@@ -299,16 +314,42 @@ class EntryAdmin(GossipAdmin):
             messages.info(request, "The entry is already deleted.")
             return self._redirect_to_list(request)
         except GossipError as error:
-            return self._report_error(request, error)
+            if getattr(error, "reason", "") != "condition":
+                return self._report_error(request, error)
+            messages.error(request, "Nothing was deleted, because somebody changed this entry.")
+            return HttpResponseRedirect(request.get_full_path())
+
+    def render_delete_form(self, request: HttpRequest, context: dict[str, Any]) -> HttpResponse:
+        """Show the value on the confirmation page, if the user may view it."""
+        row = context["object"]
+        if has_value(row) and self.has_view_permission(request, row):
+            context["value"] = for_editing(row.value)[0]
+        return super().render_delete_form(request, context)
 
     def save_model(self, request: HttpRequest, obj: EntryRow, form: Any, change: bool) -> None:
-        """Report an unconfirmed write. The form has already written the entry."""
+        """Write the entry through the node. An override must call this, outside any transaction.
+
+        If nothing is written, this raises an exception that `changeform_view()` handles.
+        """
+        try:
+            form.write(literal(obj.key) if change else obj.key, obj.value)
+        except ValidationError as error:
+            raise _Rejected(error, form.data) from None
         if form.unconfirmed is not None:
             messages.warning(request, explain(form.unconfirmed))
         if not change:
             obj.key = alias(obj.key)
-        if form.unchanged:
+        if not form.written:
             raise _Unchanged(obj.key)
+
+    def save_related(self, request: HttpRequest, form: Any, formsets: Any, change: bool) -> None:
+        """Refuse to log and report a save if an override of `save_model()` wrote nothing."""
+        if not form.written:
+            raise ImproperlyConfigured(
+                f"The entry wasn't saved. {type(self).__name__}.save_model() must call"
+                " super().save_model(), and must not catch its exceptions."
+            )
+        super().save_related(request, form, formsets, change)
 
     def delete_model(self, request: HttpRequest, obj: EntryRow) -> None:
         """Delete the entry through the node, which replicates the deletion, and then log it."""
@@ -318,7 +359,7 @@ class EntryAdmin(GossipAdmin):
             LogEntry.objects.log_actions, request.user.pk, [obj], DELETION, "Deleted."
         )
         try:
-            services.delete(literal(obj.key))
+            delete_confirmed(request, obj)
         except services.WriteUnconfirmed:
             log()
             raise
@@ -368,15 +409,7 @@ def _listed_entry(row: EntryRow) -> Entry | None:
     return entry
 
 
-def _intact_entries(keys: list[str]) -> dict[str, Entry]:
-    intact = {}
-    for _, row in select_keys(router.db_for_read(EntryRow), keys):
-        with suppress(RowDamaged):
-            intact[row[0]] = entry_from_row(row)
-    return intact
-
-
 def _is_damaged(key: str) -> bool:
     if EntryRow.objects.filter(key=key).exists():
-        return key not in _intact_entries([key])
+        return key not in intact_entries([key])
     return damaged_keys(router.db_for_read(EntryRow)).filter(key=key).exists()

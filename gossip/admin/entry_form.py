@@ -3,11 +3,15 @@
 import json
 import time
 from copy import copy
+from datetime import UTC, datetime, tzinfo
 from math import inf
 from typing import Any, Final
 
 import msgspec
 from django import forms
+from django.conf import settings
+from django.utils import timezone
+from django.utils.html import format_html
 
 from gossip import services
 from gossip.admin.entry_value import explain_invalid, for_editing
@@ -22,11 +26,10 @@ from gossip.core.errors import (
 )
 from gossip.core.replica.canonical_json import exact
 from gossip.core.replica.entries import Entry
+from gossip.dashboard.rows import moment
 from gossip.models import EntryRow
 from gossip.utils.escaping import in_line, literal
 
-MAX_QUOTED_LENGTH: Final = 1_000
-"""The number of characters of the current value that a conflict message includes."""
 REPEAT_SECONDS: Final = 60
 """The time limit for recognizing a double click on the add page, in seconds.
 
@@ -40,6 +43,16 @@ def has_value(row: EntryRow) -> bool:
     return row.value is not None and (row.expires_at or inf) > time.time() * 1000
 
 
+def _zone() -> tzinfo:
+    """Return the time zone in which `moment()` shows times."""
+    return timezone.get_current_timezone() if settings.TIME_ZONE else UTC
+
+
+def _expiry_text(millis: int | None) -> str:
+    """Return an expiry as the form shows it, which is to the second and without the time zone."""
+    return "" if millis is None else moment(millis).rpartition(" ")[0]
+
+
 class _MultilineField(forms.CharField):
     def to_python(self, value: Any) -> Any:
         """Convert line breaks to LF, because browsers submit every line break as CRLF."""
@@ -47,11 +60,7 @@ class _MultilineField(forms.CharField):
 
 
 class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at run time
-    """A form that writes the entry during validation.
-
-    If the node rejects the write, Django therefore displays the form again, with the reason and
-    with the user's input.
-    """
+    """A form for an entry. `EntryAdmin.save_model()` writes it, after all validation."""
 
     # Leading and trailing spaces are part of the key.
     key = forms.CharField(
@@ -73,6 +82,9 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         help_text="Store the value as a string, exactly as you typed it. Don't add quotes.",
     )
 
+    # This is a text field, because a browser submits a partly filled date picker as empty.
+    expiry = forms.CharField(required=False, label="Expires")
+
     seen = forms.IntegerField(required=False, widget=forms.HiddenInput)
     """The version of the entry that the user last saw, or 0 if the key had no value.
 
@@ -85,8 +97,10 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
 
     may_change = True
     """Whether the user has the change permission. Without it, no value is ever overwritten."""
-    unchanged = False
-    """True if nothing was written because the entry already had the submitted value."""
+    rejected: tuple[forms.ValidationError, Any] | None = None
+    """Why the node rejected this request's write, and the data with which to show the form."""
+    written: tuple[str, ...] = ()
+    """The fields that `write()` has changed. It is empty if nothing was written."""
     unconfirmed: WriteUnconfirmed | None = None
     """Set if the entry was written, but too few other nodes confirmed their copy."""
 
@@ -104,6 +118,11 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         self.initial["seen"] = row.version if self._has_value else 0
         if row.value is not None:
             self.initial["value"], self.initial["as_text"] = for_editing(row.value)
+        self.initial["expiry"] = _expiry_text(row.expires_at)
+        self.fields["expiry"].help_text = f"YYYY-MM-DD HH:MM in {_zone()}, or empty for never."
+        if self.is_bound and "value" in self.fields:
+            # admin_entries.js then asks before the user leaves the page.
+            self.fields["value"].widget.attrs["data-unsaved"] = True
         if row.pk:
             # After Back or a reload, a browser would restore the typed text but not the version in
             # `seen`, so saving would overwrite a value that the user has never seen.
@@ -112,12 +131,19 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
 
     @property
     def changed_data(self) -> list[str]:
-        """The fields that the admin's history lists as changed: `["value"]`, or an empty list.
+        """The fields that the admin's history lists as changed.
 
         Form fields such as `seen` and `as_text` are left out, because they aren't stored in the
         entry.
         """
-        return [] if self.unchanged else ["value"]
+        return list(self.written)
+
+    @property
+    def entry_key(self) -> str:
+        """The key, on the add page and on the change page. It is empty if the key is invalid."""
+        # An existing row's key was escaped for use in URLs, so unescape it with `literal()`.
+        is_new = "key" in self.fields
+        return self.cleaned_data.get("key", "") if is_new else literal(self.instance.key)
 
     def clean_key(self) -> str:
         """Check that the key is well-formed, and return it. The node may still refuse the write."""
@@ -139,44 +165,67 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
             raise forms.ValidationError(explain_invalid(text, fault)) from None
         return normalized.decode()
 
-    def clean(self) -> dict[str, Any]:
-        """Write the entry through `gossip.services` if all fields are valid."""
-        cleaned: dict[str, Any] = super().clean() or {}
-        if self.errors:
-            return cleaned
-        # An existing row's key was escaped for use in URLs, so unescape it with `literal()`.
-        key = cleaned.get("key") or literal(self.instance.key)
+    def clean_expiry(self) -> int | None:
+        """Return the expiry as Unix time in milliseconds, or None if the entry never expires."""
+        text, millis = self.cleaned_data["expiry"], self.instance.expires_at
+        if self.add_prefix("expiry") not in self.data:
+            # The page doesn't have this field, so keep the expiry.
+            return millis if self._has_value else None
+        if not text:
+            return None
+        if text != self.initial["expiry"]:
+            try:
+                when = datetime.fromisoformat(text)
+            except ValueError:
+                raise forms.ValidationError("Enter the time as YYYY-MM-DD HH:MM.") from None
+            millis = int(when.replace(tzinfo=when.tzinfo or _zone()).timestamp() * 1000)
+        if millis <= time.time() * 1000:
+            raise forms.ValidationError(
+                "This time has passed. Enter a later one, or clear the field to remove the expiry."
+            )
+        return int(millis)
+
+    def full_clean(self) -> None:
+        """Validate the form, and add the reason if the node has rejected the write."""
+        super().full_clean()
+        if self.rejected is not None:
+            error, self.data = self.rejected
+            self.add_error(None, error)
+
+    def write(self, key: str, value: str) -> None:
+        """Write the entry through `gossip.services`, or raise `ValidationError`."""
+        cleaned = self.cleaned_data
         # After a conflict on the add page, the user may have entered a different key. In that case,
         # ignore the version in `seen`, which belongs to the previous key. If the versions happened
         # to match, we would overwrite a value that the user has never seen.
-        is_other_key = cleaned["seen_key"] not in {"", key}
+        is_other_key = cleaned["seen_key"] not in {"", self.entry_key}
         seen = cleaned["seen"] if self.may_change and not is_other_key else 0
         try:
-            self._write(key, cleaned["value"].encode(), seen)
-        except WriteUnconfirmed as warning:
-            self.unconfirmed = warning
+            self._write(key, value.encode(), seen)
         except WriteUnanswered as unknown:
             raise forms.ValidationError(explain(unknown)) from None
         except GossipError as error:
             raise forms.ValidationError(explain(error, "Nothing was changed: ")) from None
-        return cleaned
 
     def validate_unique(self) -> None:
         """Skip Django's check, because the node decides whether the key already exists."""
 
     def _write(self, key: str, value: bytes, seen: int | None) -> None:
         """Write the value, unless the entry already has it or has changed since version `seen`."""
-        if self._has_value and self._is_already_stored(services.get(key), value):
-            self.unchanged = True
+        before = services.get(key) if self._has_value else None
+        if self._is_already_stored(before, value):
             return
         only_if = services.AtVersion(seen) if seen else services.Absent()
+        expiry = self.cleaned_data.get("expiry")
         try:
             services.set(
                 key,
                 msgspec.Raw(value),
-                ttl=self._remaining_ttl(),
+                ttl=None if expiry is None else max(0.001, expiry / 1000 - time.time()),
                 only_if=None if seen is None else only_if,
             )
+        except WriteUnconfirmed as warning:
+            self.unconfirmed = warning
         except WriteRefused as refusal:
             if refusal.reason != "condition":
                 raise
@@ -185,28 +234,27 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
                 raise self._conflict_error(current) from None
             # The entry already has this value, probably because the user double-clicked Save and
             # the first request wrote it. Don't report a conflict.
-            self.unchanged = True
+            return
+        if before is None or self._has_same_expiry(before):
+            self.written = ("value",)
+        else:
+            self.written = ("expiry",) if before.raw == value else ("value", "expiry")
 
     def _is_already_stored(self, current: Entry | None, value: bytes) -> bool:
         """Return True if the form should report that the entry is already saved with this value."""
         # Without a worker, `current` comes from the database, and may be out of date.
         if current is None or current.raw != value or services.stale_for():
             return False
-        if current.expires_at is not None and self._remaining_ttl() is None:
-            # The user wants a permanent entry, but the current one will expire.
+        if not self._has_same_expiry(current):
             return False
         # A user without the change permission may not be allowed to view values either. The
         # "already saved" message would confirm a guessed value, so return True for such a user only
         # if the entry was written recently.
         return self.may_change or time.time() - current.timestamp / 1000 < REPEAT_SECONDS
 
-    def _remaining_ttl(self) -> float | None:
-        """Return the entry's remaining seconds (at least 1), or None if it has no expiry or value.
-
-        The form passes this TTL with the new value. Otherwise, editing would remove the expiry.
-        """
-        expires_at = self.instance.expires_at if self._has_value else None
-        return None if expires_at is None else max(1.0, expires_at / 1000 - time.time())
+    def _has_same_expiry(self, entry: Entry) -> bool:
+        """Compare to within a second, because the node computes the expiry from a duration."""
+        return abs((entry.expires_at or 0) - (self.cleaned_data.get("expiry") or 0)) < 1000
 
     def _conflict_error(self, current: Entry | None) -> forms.ValidationError:
         """Return an error that describes the current entry, and let the next save overwrite it.
@@ -236,11 +284,17 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
             else "somebody else changed this entry while you were editing it"
         )
         writer = member_names().get(current.origin or "", current.origin or "an unknown node")
-        value = current.raw.decode()
-        quoted = value if len(value) <= MAX_QUOTED_LENGTH else f"{value[:MAX_QUOTED_LENGTH]}…"
+        expiry = ""
+        if current.expires_at is not None and not self._has_same_expiry(current):
+            effect = "replaces" if self.cleaned_data.get("expiry") else "removes"
+            expiry = f" That also {effect} its expiry, {moment(current.expires_at)}."
         return forms.ValidationError(
-            in_line(
-                f"Nothing was saved, because {cause}. Its current value is {quoted}, written by"
-                f" {writer}. Save again to replace that value with yours."
+            format_html(
+                "Nothing was saved, because {}. Save again to replace the value that {} wrote.{}"
+                ' Its current value is <span class="quoted-value" tabindex="0">{}</span>',
+                cause,
+                in_line(writer),
+                expiry,
+                for_editing(current.raw.decode())[0],
             )
         )

@@ -1,23 +1,22 @@
-"""The admin's list of entries, and its delete action."""
+"""The admin's list of entries."""
 
 from contextlib import suppress
 from copy import copy
+from math import ceil
 from typing import Any, Final
 
-from django.contrib import admin, messages
-from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME, ActionForm
+from django.contrib import messages
+from django.contrib.admin.helpers import ActionForm
 from django.contrib.admin.views.main import ChangeList
 from django.db import router
-from django.db.models import QuerySet
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest
 
-from gossip import services
 from gossip.admin import changelist
 from gossip.admin.changelist import MAX_ROWS, alias
-from gossip.admin.hints import explain
-from gossip.admin.live import GossipAdmin
-from gossip.core.errors import GossipError
+from gossip.core.replica.entries import Entry
 from gossip.models import EntryRow
+from gossip.stores.integrity import RowDamaged, entry_from_row
+from gossip.stores.row_scan import select_keys
 from gossip.stores.sync_status import stored_sync_status
 from gossip.utils.escaping import literal
 
@@ -28,6 +27,15 @@ COLUMN_FILTERS: Final = (changelist.StateFilter, changelist.WrittenFilter, chang
 def has_caught_up() -> bool:
     """Return False if the stored sync status says that the node's data may be incomplete."""
     return stored_sync_status(router.db_for_read(EntryRow)).complete
+
+
+def intact_entries(keys: list[str]) -> dict[str, Entry]:
+    """Return the stored entry of each key, leaving out missing and damaged rows."""
+    intact = {}
+    for _, row in select_keys(router.db_for_read(EntryRow), keys):
+        with suppress(RowDamaged):
+            intact[row[0]] = entry_from_row(row)
+    return intact
 
 
 class EntryList(ChangeList):
@@ -64,6 +72,8 @@ class EntryList(ChangeList):
             live=request.GET.get("state") in {"live", "expiring"},
         )
         self.queryset = self.queryset.filter(key__in=keys[:MAX_ROWS])
+        # If a deletion has emptied the page, show the last one. Django would drop the search.
+        self.page_num = min(self.page_num, ceil(len(keys[:MAX_ROWS]) / self.list_per_page) or 1)
         super().get_results(request)
         self.is_truncated, self.next_keys_url = len(keys) > MAX_ROWS, ""
         if self.is_truncated and self.page_num == self.paginator.num_pages:
@@ -101,65 +111,3 @@ class EntryActionForm(ActionForm):
         super().__init__(*arguments, **options)
         # Unfold hides its submit button until this Alpine.js binding reports a selected action.
         self.fields["action"].widget.attrs["x-model"] = "action"
-
-
-# This has the same name as Django's action in order to replace it. Django's action would delete
-# the rows from this node's database only.
-@admin.action(description="Delete selected entries on all nodes", permissions=["delete"])
-def delete_selected(
-    model_admin: GossipAdmin, request: HttpRequest, _rows: QuerySet[EntryRow]
-) -> HttpResponse | None:
-    """Ask for confirmation, and then delete the selected entries through `gossip.services`."""
-    if request.POST.get("select_across") == "1":
-        # Refuse "Select all". The list counts at most `MAX_ROWS` rows, so more entries could match
-        # than the user was told.
-        messages.error(request, "Nothing was deleted. Select the entries of one page at a time.")
-        return None
-    # The checkboxes contain escaped keys, so unescape them and look up the rows here. The queryset
-    # that Django passes in would search for the escaped strings.
-    keys = map(literal, request.POST.getlist(ACTION_CHECKBOX_NAME))
-    rows = model_admin.get_queryset(request)
-    stored = rows.filter(key__in=keys, value__isnull=False).order_by("key")
-    if denied := [row for row in stored if not model_admin.has_delete_permission(request, row)]:
-        names = ", ".join(f"“{alias(row.key)}”" for row in denied)
-        messages.error(
-            request,
-            f"Nothing was deleted, because you don't have permission to delete {names}."
-            " Select only entries that you may delete, and try again.",
-        )
-        return None
-    selected = [EntryRow(key=alias(row.key)) for row in stored]
-    if request.POST.get("confirmed") != "yes" and selected:
-        return model_admin.page(
-            request,
-            "delete_entries",
-            title="Delete entries",
-            keys=selected,
-            opts=model_admin.opts,
-            media=model_admin.media,
-            # The cancel link returns to this URL. The list posts actions to its own URL, so this
-            # one still has the user's search, filters and page number.
-            list_url=request.get_full_path(),
-        )
-    deleted, unconfirmed = 0, None
-    try:
-        for row in selected:
-            # Somebody else may have deleted the entry in the meantime.
-            with suppress(services.UnknownKey):
-                try:
-                    model_admin.delete_model(request, row)
-                except services.WriteUnconfirmed as error:
-                    unconfirmed = error
-                deleted += 1
-    except GossipError as error:
-        messages.error(request, explain(error, f"The deletion stopped at “{row}”: "))
-    else:
-        if not deleted:
-            messages.info(request, "The selected entries are already deleted.")
-    if unconfirmed is not None:
-        messages.warning(request, explain(unconfirmed))
-    if deleted:
-        messages.success(
-            request, f"{deleted} entr{'y was' if deleted == 1 else 'ies were'} deleted."
-        )
-    return None

@@ -62,21 +62,24 @@ def headline(health: services.Health) -> summaries.Headline:
     return head._replace(text=f"{head.text} since {moment(head.since)}") if head.since else head
 
 
-def warn_about_health(request: HttpRequest) -> None:
+def warn_about_health(request: HttpRequest, without_worker: str = "") -> None:
     """Add a warning message if the node is degraded or isolated, or doesn't respond.
 
     A single node without bootstrap peers is isolated by design, so that alone causes no warning.
-    `request.current_app` must be the name of the admin site.
+    `request.current_app` must be the name of the admin site. The sentence `without_worker` is
+    appended if the node's worker doesn't respond.
     """
     try:
         health = services.health()
         head = headline(health)
     except NO_NODE as error:
-        messages.warning(request, code_spans(f"{error}."))
+        messages.warning(request, code_spans(f"{error}. {without_worker}".strip()))
         return
     if health.status == "healthy" or not (head.tone == "warn" or settings.GOSSIP.bootstrap_peers):
         return
     text = format_html("This node is {}: {}.", health.status, head.text)
+    if without_worker and Problem.WORKER in health.overview.problems:
+        text = format_html("{} {}", text, without_worker)
     # The project may have unregistered the Node page.
     with suppress(NoReverseMatch):
         if request.user.has_perm("gossip.view_noderow"):

@@ -96,7 +96,7 @@ class MemberAdmin(MemoryListAdmin):
     def changelist_view(self, request: HttpRequest, extra_context: Any = None) -> HttpResponse:
         """Show the list, with a button to forget any lost members if the user has permission."""
         context = {}
-        if _may_forget(request) and (lost := services.overview().lost):
+        if may_forget(request) and (lost := services.overview().lost):
             context = {"lost": lost, "forget_url": self._forget_url(request)}
         return super().changelist_view(request, context | (extra_context or {}))
 
@@ -123,7 +123,7 @@ class MemberAdmin(MemoryListAdmin):
     def _member_row(self, request: HttpRequest, view: MemberView, me: PeerRecord) -> Model:
         shown, is_me = rows.member_row(view, me.last_seen), view.node_id == me.node_id
         status = badge(shown.status_text)
-        if _may_forget(request) and not is_me and (view.silent_since or not view.linked):
+        if may_forget(request) and not is_me and (view.silent_since or not view.linked):
             url = self._forget_url(request, node_id=view.node_id)
             status = format_html('{} <a href="{}" class="gossip-link">Forget…</a>', status, url)
         connection = "not responding" if view.silent_since else shown.link or "none"
@@ -176,7 +176,7 @@ class MemberAdmin(MemoryListAdmin):
         The `node_id` parameters select the members. Without any, the confirmation page offers the
         lost members, up to `FORGET_AT_ONCE`.
         """
-        if not _may_forget(request):
+        if not may_forget(request):
             raise PermissionDenied
         wanted = request.POST.getlist("node_id") or request.GET.getlist("node_id")
         back = self.url("peerrow_changelist")
@@ -228,7 +228,8 @@ class MemberAdmin(MemoryListAdmin):
         return f"{self.url('forget')}?{urlencode(parameters)}".removesuffix("?")
 
 
-def _may_forget(request: HttpRequest) -> bool:
+def may_forget(request: HttpRequest) -> bool:
+    """Return True if the user has permission to forget members."""
     return request.user.has_perm("gossip.delete_peerrow")
 
 

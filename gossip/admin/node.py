@@ -13,7 +13,7 @@ from django.utils.html import format_html, format_html_join
 
 from gossip import services
 from gossip.admin import live
-from gossip.admin.members import member_details
+from gossip.admin.members import may_forget, member_details
 from gossip.admin.read_only import ReadOnlyAdmin, badge, fieldset, with_note
 from gossip.core.health import Problem
 from gossip.core.stats import Overview
@@ -46,7 +46,7 @@ class NodeAdmin(ReadOnlyAdmin):
         health = services.health()
         return self.row(NodeRow.ONLY, node_id=rows.display_name(health.overview.me), health=health)
 
-    def get_fieldsets(self, _request: HttpRequest, obj: Any = None) -> Any:
+    def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
         """Return the sections of the page."""
         now = obj.health.overview
         gossip = _gossip_settings(now)
@@ -54,8 +54,11 @@ class NodeAdmin(ReadOnlyAdmin):
         others = [fact for fact in facts.configuration() if fact.setting not in shown]
         refused = [(it["words"], with_note(it["count"], it["reason"])) for it in facts.refused(now)]
         counters = facts.counters(now, services.watch_counts().watching)
+        if Problem.WORKER in now.problems:
+            # The counters are the last ones that the worker reported, and may be very old.
+            counters = {}
         return [
-            fieldset("Health", _health(obj.health, self.url), "health"),
+            fieldset("Health", _health(request, obj.health, self.url), "health"),
             fieldset("Cluster", _cluster(now).items(), "half"),
             fieldset("This node", member_details(now.me).items(), "half"),
             fieldset("Gossip settings", _setting_fields(gossip, now), "half", "settings"),
@@ -68,7 +71,9 @@ class NodeAdmin(ReadOnlyAdmin):
         ]
 
 
-def _health(health: services.Health, url: Callable[[str], str]) -> Iterator[tuple[str, str]]:
+def _health(
+    request: HttpRequest, health: services.Health, url: Callable[[str], str]
+) -> Iterator[tuple[str, str]]:
     """Yield the health status, and then each reason with its explanation and remedy."""
     head = live.headline(health)
     yield "Status", format_html("{} {}", badge(health.status), head.text)
@@ -82,7 +87,7 @@ def _health(health: services.Health, url: Callable[[str], str]) -> Iterator[tupl
         # The headline's advice is more specific, because it names the lost members.
         if advice := (head.word if explanation.name == head.word.name else explanation).advice:
             lines.append(format_html("<strong>What to do:</strong> {}", advice))
-        if explanation.name == Problem.LOST:
+        if explanation.name == Problem.LOST and may_forget(request):
             with suppress(NoReverseMatch):  # A project may have unregistered the list of members.
                 lines.append(format_html('<a href="{}">Forget members</a>', url("forget")))
         yield explanation.title, format_html_join("", "<div>{}</div>", zip(lines))
@@ -90,13 +95,15 @@ def _health(health: services.Health, url: Callable[[str], str]) -> Iterator[tupl
 
 def _cluster(now: Overview) -> dict[str, str]:
     last_round = now.stats.last_gossip_time
-    members = "unknown" if Problem.WORKER in now.problems else summaries.by_status(now.by_status)
+    is_stale = Problem.WORKER in now.problems
+    members = "unknown" if is_stale else summaries.by_status(now.by_status)
+    uptime = rows.duration(max(0, now.me.last_seen - now.started) // 1000)
     return {
         "Other members": members or "none",
         "Last gossip round": rows.ago(now.me.last_seen - last_round) if last_round else "none yet",
         "Entries": f"{now.live:,}, {facts.completeness(now)}",
         "Quota": "{size} of {limit} ({percent} %)".format_map(facts.quota(now)),
-        "Uptime": rows.duration(max(0, now.me.last_seen - now.started) // 1000),
+        "Uptime": "unknown" if is_stale else uptime,
         "Cluster name": settings.GOSSIP.cluster,
     }
 

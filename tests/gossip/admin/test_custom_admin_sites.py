@@ -103,7 +103,7 @@ def test_view_only_user_cannot_forget_members(client: Client, fake: FakeNode) ->
 def test_failed_entry_deletion_redirects_within_custom_admin_site(
     client: Client, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def delete(_key: str) -> None:
+    def delete(_key: str, only_if: object) -> None:
         raise WriteRefused("journal", "the disk is full")
 
     monkeypatch.setattr("gossip.services.delete", delete)

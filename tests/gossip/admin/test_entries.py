@@ -25,7 +25,7 @@ from gossip.admin.login_limit import MAX_ATTEMPTS, LoginLimit
 from gossip.core.errors import WriteRefused
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW
-from gossip.models import NodeRow
+from gossip.models import EntryRow, NodeRow
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
 from gossip.utils.escaping import visible
@@ -81,7 +81,7 @@ def test_entry_list_is_limited_to_max_rows(client: Client) -> None:
     page, queries = listed(client)
     assert f"More than {MAX_ROWS:,} entries" in page
     assert f"LIMIT {MAX_ROWS + 1}" in " ".join(queries)
-    assert client.get(LIST + "?p=11").status_code == 302
+    assert client.get(LIST + "?p=11").context["cl"].page_num == 10
 
 
 @pytest.mark.slow
@@ -204,10 +204,10 @@ def test_filters_select_entries_by_state_age_and_writer(client: Client) -> None:
         assert keys_of(client, f"?q=f/&{query}") == [f"f/{name}" for name in wanted.split()], query
     assert client.get(f"{LIST}?state=other").status_code == 302
     assert "?key__gt=key%2F00999&amp;state=live" in listed(client, "?state=live&p=10&key__gt=g")[0]
-    for path in ("?q=f/", "f_2Fending/change/"):
-        page = strip_tags(client.get(LIST + path).content.decode())
-        assert "2100-01-01 00:00:00 UTC" in page
-        assert "4102444800000" not in page
+    page = strip_tags(client.get(f"{LIST}?q=f/").text)
+    assert "2100-01-01 00:00:00 UTC" in page
+    assert "4102444800000" not in page
+    assert open_form(client, f"{LIST}f_2Fending/change/")["expiry"] == "2100-01-01 00:00:00"
 
 
 def writers(client: Client) -> list[str]:
@@ -311,7 +311,7 @@ def test_list_rejects_arbitrary_field_lookups_in_url(client: Client, query: str)
 def deleted(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Replace `services.delete()` with a fake, and return the list of keys passed to it."""
     keys: list[str] = []
-    monkeypatch.setattr(services, "delete", keys.append)
+    monkeypatch.setattr(services, "delete", lambda key, only_if: keys.append(key))
     return keys
 
 
@@ -342,13 +342,13 @@ def test_entry_pages_work_before_checksum_column_is_added(client: Client, fake) 
     form = open_form(client, row + "change/").fill(value="2")
     assert "was changed" in form.tamper(seen=str(services.get("key/00001").version)).submit().text
     assert "was deleted" in open_form(client, row + "delete/").submit().text
-    services.set("key/00002", "v")
+    fake.hold(Entry("key/00002", EntryRow.objects.get(key="key/00002").version, b"1"))
     assert "1 entry was deleted" in read_form(select(client, "key/00002").submit()).submit().text
 
 
 @pytest.mark.slow
 def test_bulk_delete_first_shows_confirmation_listing_selected_entries(
-    client: Client, deleted: list[str]
+    client: Client, deleted: list[str], fake
 ) -> None:
     answer = select(client, "key/00001", "key/00002", "deleted").submit()
     page = answer.content.decode()
@@ -356,7 +356,7 @@ def test_bulk_delete_first_shows_confirmation_listing_selected_entries(
     assert "Delete 2 entries on all nodes?" in page
     assert 'name="_selected_action" value="key/00002"' in page
     again = select(client, "deleted").submit().text
-    assert "are already deleted" in again
+    assert "were already deleted" in again
 
 
 @pytest.mark.slow
@@ -372,15 +372,16 @@ def test_double_click_on_bulk_delete_reports_no_failure(client, fake):
     form = read_form(select(client, "long", query="?q=long").submit())
     form.submit(follow=False)
     page = form.submit()
-    assert messages(page) == ["1 entry was deleted.", "The selected entries are already deleted."]
+    assert messages(page) == ["1 entry was deleted.", "These entries were already deleted: “long”."]
     assert read_form(page, having="q")["q"] == "long"
 
 
 @pytest.mark.slow
 def test_failed_bulk_delete_reports_key_at_which_deletion_stopped(client, fake):
+    fake.hold(Entry("key/00001", 1, b"1"))
     fake.refusal = WriteRefused("journal", "the disk is full")
     [error] = messages(read_form(select(client, "key/00001", "key/00002").submit()).submit())
-    assert error.startswith("The deletion stopped at “key/00001”")
+    assert error.startswith("The deletion stopped at “key/00001”, before “key/00002”")
     assert "the disk is full" in error
 
 
@@ -400,7 +401,7 @@ def test_list_truncates_long_keys(client: Client) -> None:
 def test_admin_log_records_only_successful_deletions(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def delete(key: str) -> None:
+    def delete(key: str, only_if: object) -> None:
         if key == "key/00002":
             raise WriteRefused("journal", "the disk is full")
 

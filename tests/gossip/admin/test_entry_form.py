@@ -151,11 +151,57 @@ def test_changing_value_keeps_expiry(client, store):
     assert written.expires_at is not None
 
 
-def test_saving_expired_entry_restores_it_without_expiry(client, fake):
+def test_expired_entry_is_restored_only_after_expiry_is_cleared(client, fake):
     upsert_entries("default", [EXPIRED])
-    open_form(client, CHANGE).submit()
+    page = open_form(client, CHANGE).submit()
+    assert "This time has passed" in messages(page)[0]
+    assert stored() is None
+    read_form(page).fill(expiry="").submit()
     [written] = services.entries()
     assert (written.raw, written.expires_at) == (b'"old"', None)
+
+
+def test_entry_that_expired_during_edit_does_not_become_permanent(client, store):
+    store(EXPIRED)
+    form = open_form(client, CHANGE).tamper(seen="7")
+    store(Entry("k", 8, None))
+    assert "This time has passed" in messages(form.submit())[0]
+    assert stored() is None
+
+
+@pytest.mark.parametrize("typed", ["2100-01-01 09:00", " 2100-01-01T00:00:00Z "])
+def test_expiry_is_entered_in_time_zone_of_site(client, store, settings, monkeypatch, typed):
+    settings.TIME_ZONE = "Asia/Tokyo"
+    store(ORIGINAL)
+    form = open_form(client, CHANGE).fill(expiry=typed)
+    now = time.time()
+    monkeypatch.setattr(time, "time", lambda: now)
+    form.submit()
+    written = services.get("k")
+    assert written.expires_at - written.timestamp == pytest.approx(FAR_FUTURE - now * 1000, abs=2)
+    assert history() == ["Changed Expires."]
+
+
+def test_clearing_expiry_makes_entry_permanent(client, store):
+    store(Entry("k", 5, b"1", expires_at=FAR_FUTURE + 999))
+    form = open_form(client, CHANGE)
+    assert form["expiry"] == "2100-01-01 00:00:00"
+    assert "already saved" in messages(form.submit())[0]
+    form.fill(expiry="").submit()
+    assert services.get("k").expires_at is None
+
+
+@pytest.mark.parametrize("typed", ["tomorrow", "3600", "0001-01-01", "9999-12-31 23:59"])
+def test_unusable_expiry_writes_nothing(client, fake, typed):
+    page = open_form(client, ADD).fill(key="k", value="1", expiry=typed).submit()
+    assert (len(messages(page)), read_form(page)["expiry"], stored()) == (1, typed, None)
+
+
+def test_conflict_shows_end_of_long_value_as_text(client, store):
+    store(ORIGINAL)
+    form = open_form(client, CHANGE).fill(value="1")
+    store(Entry("k", 7, b'"%s<b>end"' % (b"x" * 5_000)))
+    assert messages(form.submit())[0].endswith('<b>end"')
 
 
 @pytest.mark.parametrize("text", ['a "b"\nc\n', "\nstarts with a line break", " 42 "])
@@ -267,6 +313,7 @@ def test_double_click_on_delete_reports_no_error(client, store):
 def test_adding_existing_key_with_same_value_removes_expiry_after_confirmation(client, store):
     store(Entry("k", 5, b"1", expires_at=FAR_FUTURE))
     page = open_form(client, ADD).fill(key="k", value="1").submit()
+    assert "also removes its expiry, 2100-01-01 00:00:00 UTC" in messages(page)[0]
     read_form(page).submit()
     assert services.get("k").expires_at is None
 

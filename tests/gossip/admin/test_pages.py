@@ -231,6 +231,17 @@ def test_node_page_names_lost_member_and_links_to_forget_page(client, fake):
     assert f'<a href="{MEMBERS}forget/">Forget members</a>' in page
 
 
+def test_node_page_does_not_offer_forget_without_permission(client, fake):
+    fake.know("0xa", "lost", name="zulu")
+    fake.set_overview(reasons=("lost: zulu since 06:02",))
+    user = User.objects.create_user("viewer", is_staff=True)
+    user.user_permissions.add(Permission.objects.get(codename="view_noderow"))
+    client.force_login(user)
+    page = client.get(NODE, follow=True)
+    assert "zulu" in page.text
+    assert link(page, "Forget members") is None
+
+
 def test_member_page_shows_history_only_with_permission(client: Client, fake: FakeNode) -> None:
     fake.know("a/..", "lost", name="<b>zulu")
     fake.past.add(1, "peer_removed", "a/..", "zulu")

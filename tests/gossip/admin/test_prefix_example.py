@@ -19,7 +19,9 @@ ENTRIES = [Entry("flags/sale", 1, b"1"), *(Entry(key, 1, b'"private"') for key i
 
 office = AdminSite("office")
 [example] = python_files("docs/operating/admin.md", "admin.py")
-exec(example.replace("register(EntryRow)", "register(EntryRow, site=office)"), {"office": office})
+[validation] = python_files("docs/operating/admin.md", "forms.py")
+names = {"office": office}
+exec(example.replace("register(EntryRow)", "register(EntryRow, site=office)") + validation, names)
 urlpatterns = [path("office/", office.urls)]
 
 
@@ -84,3 +86,16 @@ def test_bulk_delete_leaves_keys_outside_prefix(staff, changed, across, expected
 def test_superuser_can_add_key_outside_prefix(client, changed):
     open_form(client, f"{LIST}add/").fill(key="config/new", value="2").submit()
     assert changed() == {"config/new": b"2"}
+
+
+@pytest.mark.parametrize("page", ["add", f"{quote('flags/sale')}/change"])
+def test_validation_example_accepts_only_booleans(staff, changed, monkeypatch, page):
+    monkeypatch.setattr(names["FlagAdmin"], "form", names["BooleanFlagForm"])
+    form = open_form(staff, f"{LIST}{page}/")
+    if page == "add":
+        form.fill(key="flags/new")
+    assert "A flag must be true or false." in form.fill(value="2").submit().text
+    assert "valid JSON" in form.fill(value="{").submit().text
+    assert changed() == {}
+    form.fill(value="true").submit()
+    assert list(changed().values()) == [b"true"]

@@ -34,14 +34,16 @@ def test_admin_of_site_shows_times_in_current_time_zone(client, fake, settings, 
     settings.GOSSIP = replace(settings.GOSSIP, embedded=True)
     settings.TIME_ZONE = "Asia/Tokyo"
     store(fake, YEAR_2100)
-    assert "2100-01-01 09:00:00 JST" in client.get(page).text
+    text = client.get(page).text
+    assert "2100-01-01 09:00:00" in text
+    assert ("09:00:00 JST" if page == ENTRIES else "in Asia/Tokyo") in text
     with timezone.override("Europe/Berlin"):
-        assert "2100-01-01 01:00:00 CET" in client.get(page).text
+        assert "2100-01-01 01:00:00" in client.get(page).text
 
 
 @pytest.mark.parametrize("page", ENTRY_PAGES)
 @pytest.mark.parametrize(
-    ("zone", "shown"), [("Europe/Berlin", "23:59:59 UTC"), ("America/New_York", "18:59:59 EST")]
+    ("zone", "shown"), [("Europe/Berlin", "23:59:59"), ("America/New_York", "18:59:59")]
 )
 def test_expiry_at_end_of_year_9999_is_shown(client, fake, settings, page, zone, shown):
     settings.TIME_ZONE = zone

@@ -31,6 +31,26 @@ def page(browser, node):
     visit.close()
 
 
+def test_browser_asks_before_leaving_unsaved_edit(page):
+    asked = []
+    page.on("dialog", lambda dialog: asked.append(dialog.type))
+    add = f"{page.url}add/"
+    page.goto(add)
+    page.click("#id_key")
+    page.goto(add)
+    assert asked == []
+    page.get_by_label("Value").press_sequentially("{")
+    page.reload()
+    assert asked == ["beforeunload"]
+    page.get_by_label("Value").press_sequentially("{")
+    with page.expect_navigation():
+        page.click("[name=_save]")
+    assert len(asked) == 1
+    page.locator(".errornote").click()
+    page.goto(add)
+    assert len(asked) == 2
+
+
 def test_json_suggestion_copied_from_error_message_preserves_indentation(page, node):
     page.get_by_role("link", name="Add entry").first.click()
     page.fill("#id_key", "copied")

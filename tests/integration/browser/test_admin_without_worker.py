@@ -21,6 +21,8 @@ def pages(browser, tmp_path_factory):
         [web], settings = node.web, {"GOSSIP_BOOTSTRAP_PEERS": node.url}
         with NodeProcess(free_port(), directory / "other", settings=settings) as other:
             web.client.set("flag", True)
+            web.client.set("revived", 1)
+            web.client.delete("revived")
             eventually(lambda: web.client.statuses().get(other.client.node_id()) == "active")
             visit = Visit(browser, web.port)
             logged_in(visit).wait_for_selector("#user-tools")
@@ -28,6 +30,7 @@ def pages(browser, tmp_path_factory):
                 "members": "peerrow/",
                 "forget": f"peerrow/forget/?node_id={other.client.node_id()}",
                 "node": "noderow/",
+                "list": "entryrow/",
                 "entry": "entryrow/flag/change/",
             }
             pages = {name: visit.page.context.new_page() for name in paths}
@@ -66,3 +69,24 @@ def test_saving_untouched_form_reports_missing_worker(pages):
         page.click("[name=_save]")
     assert "already saved" not in page.inner_text("#content-start")
     expect(page.locator(".errorlist")).to_contain_text("worker")
+
+
+def test_node_page_shows_no_uptime_or_connections(pages):
+    pages["node"].reload()
+    assert "unknown" in pages["node"].locator(".form-row", has_text="Uptime:").inner_text()
+    assert "Connections open" not in pages["node"].inner_text("#content")
+
+
+@pytest.mark.parametrize("key", ["flag", "revived"])
+def test_bulk_delete_does_not_claim_that_key_is_deleted(pages, key):
+    page = pages["list"]
+    page.reload()
+    expect(page.locator(".messagelist")).to_contain_text("may be out of date")
+    page.check(f".action-select[value={key}]")
+    page.select_option("[name=action]", "delete_selected")
+    with page.expect_navigation():
+        page.click("[name=index]")
+    if key == "flag":
+        page.get_by_role("button", name="Delete them").click()
+    expect(page.locator(".messagelist .error")).to_contain_text("worker")
+    assert "already deleted" not in page.inner_text(".messagelist")

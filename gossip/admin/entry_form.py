@@ -28,6 +28,7 @@ from gossip.core.replica.canonical_json import exact
 from gossip.core.replica.entries import Entry
 from gossip.dashboard.rows import moment
 from gossip.models import EntryRow
+from gossip.services.writes import set_keeping_expiry
 from gossip.utils.escaping import in_line, literal
 
 REPEAT_SECONDS: Final = 60
@@ -178,7 +179,13 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
                 when = datetime.fromisoformat(text)
             except ValueError:
                 raise forms.ValidationError("Enter the time as YYYY-MM-DD HH:MM.") from None
-            millis = int(when.replace(tzinfo=when.tzinfo or _zone()).timestamp() * 1000)
+            when = when.replace(tzinfo=when.tzinfo or _zone())
+            if when.utcoffset() != when.replace(fold=1).utcoffset():
+                raise forms.ValidationError(
+                    "The clocks change at this time, so it occurs twice or not at all. Enter"
+                    f" another time, or add an offset from UTC, such as {when:%:z}."
+                )
+            millis = int(when.timestamp() * 1000)
         if millis <= time.time() * 1000:
             raise forms.ValidationError(
                 "This time has passed. Enter a later one, or clear the field to remove the expiry."
@@ -216,14 +223,13 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         if self._is_already_stored(before, value):
             return
         only_if = services.AtVersion(seen) if seen else services.Absent()
-        expiry = self.cleaned_data.get("expiry")
+        expiry, raw = self.cleaned_data.get("expiry"), msgspec.Raw(value)
         try:
-            services.set(
-                key,
-                msgspec.Raw(value),
-                ttl=None if expiry is None else max(0.001, expiry / 1000 - time.time()),
-                only_if=None if seen is None else only_if,
-            )
+            if expiry and before and (before.version, before.expires_at) == (seen, expiry):
+                set_keeping_expiry(key, raw, only_if)
+            else:
+                ttl = None if expiry is None else max(0.001, expiry / 1000 - time.time())
+                services.set(key, raw, ttl=ttl, only_if=None if seen is None else only_if)
         except WriteUnconfirmed as warning:
             self.unconfirmed = warning
         except WriteRefused as refusal:

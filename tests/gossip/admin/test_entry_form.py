@@ -144,11 +144,10 @@ def test_add_only_user_cannot_overwrite_by_editing_hidden_version(store, seen):
 
 
 def test_changing_value_keeps_expiry(client, store):
-    store(Entry("k", 5, b"1", expires_at=int(time.time() * 1_000) + 31_536_000_000))
+    store(Entry("k", 5, b"1", expires_at=FAR_FUTURE + 999))
     open_form(client, CHANGE).fill(value="2").submit()
     [written] = services.entries()
-    assert written.raw == b"2"
-    assert written.expires_at is not None
+    assert (written.raw, written.expires_at) == (b"2", FAR_FUTURE + 999)
 
 
 def test_expired_entry_is_restored_only_after_expiry_is_cleared(client, fake):
@@ -180,6 +179,16 @@ def test_expiry_is_entered_in_time_zone_of_site(client, store, settings, monkeyp
     written = services.get("k")
     assert written.expires_at - written.timestamp == pytest.approx(FAR_FUTURE - now * 1000, abs=2)
     assert history() == ["Changed Expires."]
+
+
+@pytest.mark.parametrize("typed", ["2100-03-14 02:30", "2100-11-07 01:30"])
+def test_expiry_during_clock_change_needs_offset(client, fake, settings, typed):
+    settings.TIME_ZONE = "America/New_York"
+    page = open_form(client, ADD).fill(key="k", value="1", expiry=typed).submit()
+    assert stored() is None
+    assert "The clocks change" in messages(page)[0]
+    read_form(page).fill(expiry=f"{typed}-05:00").submit()
+    assert stored() == b"1"
 
 
 def test_clearing_expiry_makes_entry_permanent(client, store):

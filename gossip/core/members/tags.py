@@ -6,7 +6,7 @@ on the clocks of other nodes.
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from math import inf
 from typing import NamedTuple
 
@@ -88,13 +88,16 @@ class OwnTags:
             raise ConfigurationError(f"GOSSIP_TAGS: {why}. Remove some tags, or shorten them.")
         self._put_into_record()
 
-    def check(self, name: str, value: str | None) -> None:
-        """Raise `WriteRefused` if this tag change isn't allowed. None means removing the tag."""
+    def check(self, name: str, value: str | None, pending: Mapping[str, str]) -> None:
+        """Raise `WriteRefused` if this tag change isn't allowed. None means removing the tag.
+
+        `pending` has the tags that will be set before this change, and that need space too.
+        """
         if value is None:
             if name in self._settings and name not in self._runtime_tags:
                 raise WriteRefused("setting", f"the tag '{name}' is set in GOSSIP_TAGS")
             return
-        tags = {**self._context.me.tags, name: value}
+        tags = {**self._context.me.tags, **pending, name: value}
         # Reserve space for each configured tag even while it is overridden, because its value
         # returns when the override ends.
         for each, lasting in self._settings.items():
@@ -109,7 +112,7 @@ class OwnTags:
         caller must have validated the name and the value. A change that `check` refuses is ignored.
         """
         try:
-            self.check(name, value)
+            self.check(name, value, {})
         except WriteRefused:
             return
         if value is None:

@@ -20,7 +20,12 @@ ROLE = TagRequested("role", "web", None)
 
 
 class TaggedNode(ScriptedNode):
-    def check_tag(self, name, value):
+    """Has room for only one tag whose name starts with "big"."""
+
+    def check_tag(self, name, value, pending):
+        names = {name, *pending, *(event.name for event in self.events)}
+        if sum(each.startswith("big") for each in names) > 1:
+            raise WriteRefused("tags", "the tags are too large")
         if name == "refused":
             raise WriteRefused("invalid", "this tag isn't allowed")
 
@@ -225,3 +230,58 @@ async def test_tag_does_not_wait_behind_commit_to_hanging_database(driver):
     await driver.close()
     with pytest.raises(WriteUnanswered):
         await task
+
+
+async def queued(driver, *events):
+    """Begin these changes during a commit, end that commit, and return their tasks."""
+    first, _, finish = await committing(driver, ROLE)
+    tasks = [asyncio.create_task(driver.tag(event)) for event in events]
+    await asyncio.sleep(0)
+    finish(None)
+    await first
+    return tasks
+
+
+@pytest.mark.parametrize("renewed", [False, True])
+async def test_waiting_changes_share_one_commit(driver, renewed):
+    events = [TagRequested(f"s{number}", "up", 3_600_000) for number in range(50)]
+    for event in events if renewed else ():
+        await driver.tag(event)
+    tasks = await queued(driver, *events)
+    [(tags, finish)] = driver.journal.tag_commits
+    assert len(tags) == 51
+    assert not any(task.done() for task in tasks)
+    finish(None)
+    await until(lambda: all(task.done() for task in tasks))
+    await asyncio.gather(*tasks)
+
+
+async def test_shared_commit_applies_changes_in_order(driver, node):
+    events = [TagRequested("zone", value, None) for value in ("a", None, "b")]
+    tasks = await queued(driver, *events)
+    tags, finish = driver.journal.tag_commits.pop()
+    assert tags["zone"] == ("b", None)
+    finish(None)
+    await asyncio.gather(*tasks)
+    assert node.events == [ROLE, *events]
+
+
+@pytest.mark.parametrize(("error", "winner"), [(None, "big1"), ("disk I/O error", "big2")])
+async def test_only_one_waiting_tag_is_given_remaining_space(driver, node, error, winner):
+    tasks = await queued(driver, *(TagRequested(name, "v", None) for name in ("big1", "big2")))
+    tags, finish = driver.journal.tag_commits.pop()
+    assert list(tags) == ["role", "big1"]
+    driver.journal.held = False
+    finish(error)
+    results = await asyncio.gather(*tasks, return_exceptions=True)
+    assert [result is None for result in results] == [winner == "big1", winner == "big2"]
+    assert [event.name for event in node.events] == ["role", winner]
+
+
+async def test_waiting_change_fails_when_node_stops(driver):
+    first, _, _ = await committing(driver, ROLE)
+    second = asyncio.create_task(driver.tag(TagRequested("zone", "a", None)))
+    await asyncio.sleep(0)
+    await driver.close()
+    await until(lambda: first.done() and second.done())
+    assert [type(each.exception()) for each in (first, second)] == [WriteUnanswered] * 2

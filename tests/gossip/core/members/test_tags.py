@@ -50,7 +50,7 @@ def updates(effects: Iterable[Effect]) -> list[tuple[str, str, dict[str, str] | 
 
 def refusal(subject: Subject, name: str, value: str | None) -> str:
     with pytest.raises(WriteRefused) as caught:
-        subject.node.check_tag(name, value)
+        subject.node.check_tag(name, value, {})
     before = subject.own().tags
     tag(subject, name, value)
     assert subject.own().tags == before
@@ -151,6 +151,13 @@ def test_tags_one_byte_over_size_limit_are_refused() -> None:
     tag(subject, "a", "x" * ROOM)
     assert published(subject) == {"a": "x" * ROOM}
     assert refusal(subject, "b", "") == "tags"
+
+
+def test_pending_tags_count_towards_size_limit() -> None:
+    node, large = Subject().node, "x" * 600
+    node.check_tag("a", large, {"a": large})
+    with pytest.raises(WriteRefused, match="bytes as JSON"):
+        node.check_tag("b", large, {"a": large})
 
 
 def test_overridden_configured_tag_still_counts_towards_size_limit() -> None:

@@ -107,7 +107,8 @@ class StoredEntries:
             async with asyncio.timeout(READ_TIMEOUT):
                 return await asyncio.wrap_future(self._submit(read))
         except (ConfigurationError, TimeoutError) as error:
-            raise Unavailable(f"neither a worker nor the database answers: {error}") from error
+            cause = str(error) or "the read timed out"
+            raise Unavailable(f"neither a worker nor the database answers: {cause}") from error
 
     def _submit[T](self, read: Callable[[], T]) -> Future[T]:
         self._check_open()

@@ -9,6 +9,7 @@ server.
 
 import asyncio
 import errno
+import logging
 import os
 import re
 import socket
@@ -31,6 +32,7 @@ from twisted.protocols.policies import ProtocolWrapper, WrappingFactory
 from zope.interface import directlyProvides, providedBy
 
 from gossip.host.process import BACKLOG, MAX_SOCKETS, accepted_sockets
+from gossip.host.servers.broken_responses import drop_stalled_clients, is_a_defect
 from gossip.runtime.websocket import NOT_A_LINK, UnprovenInput, message_limit
 from gossip.utils.asgi import Application, Message
 from gossip.utils.client_identity import CONNECTION, Connection
@@ -71,6 +73,7 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
 
     def __init__(self, application: Application, endpoints: list[str], **options: Any) -> None:
         self._context = copy_context()
+        logging.getLogger("daphne.server").addFilter(is_a_defect)
         options |= _link_options()
         endpoints = [_with_backlog(endpoint) for endpoint in endpoints]
         for endpoint in endpoints:
@@ -116,6 +119,9 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
         """
         super().listen_success(port)
         address = _bound_address(port)
+        if address and hasattr(port, "fileno"):
+            with socket.socket(fileno=os.dup(port.fileno())) as listening:
+                drop_stalled_clients(listening)
         if address and not is_loopback_address(address) and is_loopback(settings.GOSSIP.host):
             unblocked().write(
                 f"gossipnode: Daphne was told to listen on {address}, which other machines may be"

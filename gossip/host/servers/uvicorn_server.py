@@ -16,9 +16,10 @@ import uvicorn
 from uvicorn.protocols.utils import ClientDisconnected
 
 from gossip.conf import NodeSettings
-from gossip.core.errors import ConfigurationError, GossipError
+from gossip.core.errors import ConfigurationError
 from gossip.host.election import presence
 from gossip.host.process import BACKLOG, MAX_SOCKETS, accepted_sockets
+from gossip.host.servers.broken_responses import drop_stalled_clients, is_a_defect
 from gossip.host.servers.uvicorn_protocols import (
     CLOSE_TIMEOUT,
     HttpProtocol,
@@ -46,8 +47,6 @@ IDLE_TIMEOUT: Final = 620
 This is longer than the 600 seconds for which proxies may keep a connection, because a request that
 arrives while we close the connection is lost.
 """
-STALLED: Final = 60
-"""Seconds after which the kernel drops a client that isn't reading. This works only on Linux."""
 SHUTDOWN_TIMEOUT: Final = 0.5
 """Seconds to finish pending requests once the node has stopped."""
 
@@ -61,7 +60,7 @@ _log = get_logger()
 @asynccontextmanager
 async def serve(application: Application, settings: NodeSettings) -> AsyncIterator[None]:
     """Serve on `HOST` and `PORT` during this block. Raises `ConfigurationError`."""
-    logging.getLogger("uvicorn.error").addFilter(_is_a_defect)
+    logging.getLogger("uvicorn.error").addFilter(is_a_defect)
     certificate = settings.tls_cert_file
     tls = server_tls(certificate, settings.tls_key_file) if certificate else None
     server = _Server(_config(application, settings, tls))
@@ -209,21 +208,6 @@ def _date_header(second: int) -> tuple[bytes, bytes]:
     return b"date", formatdate(second, usegmt=True).encode()
 
 
-def _is_a_defect(record: logging.LogRecord) -> bool:
-    """Filter uvicorn's log: return False for expected errors, which don't need a traceback."""
-    error = record.exc_info[1] if record.exc_info else None
-    if isinstance(error, GossipError):
-        # The node became unavailable in the middle of a response, so uvicorn closes the connection.
-        # Log a one-line warning instead of uvicorn's traceback.
-        detail = "The node couldn't finish a response. The client should send its request again."
-        _log.warning("answer_broken_off", error=str(error), detail=detail)
-        return False
-    # Don't log cancelled requests or invalid UTF-8, because neither is a bug. Stopping the server
-    # cancels requests, and any client can send an invalid text frame.
-    cancelled = isinstance(error, asyncio.CancelledError)
-    return not (cancelled or str(record.msg).startswith("Invalid UTF-8"))
-
-
 def _listen(settings: NodeSettings) -> socket.socket:
     """Open the listening socket, or raise a `ConfigurationError` that says what to change."""
     host, port = settings.host, settings.port
@@ -232,8 +216,7 @@ def _listen(settings: NodeSettings) -> socket.socket:
     # is delayed by 40 ms.
     listening = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
     listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    if hasattr(socket, "TCP_USER_TIMEOUT"):
-        listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, STALLED * 1000)
+    drop_stalled_clients(listening)
     try:
         listening.bind((host, port))
         listening.listen()

@@ -3,6 +3,7 @@
 import select
 import ssl
 import sys
+import time
 from collections.abc import Iterator
 
 import pytest
@@ -20,17 +21,20 @@ from tests.support.clients.raw_sockets import (
 )
 from tests.support.network.ports import free_ports
 from tests.support.servers.certificate import certified
-from tests.support.waiting import DEADLINE, eventually
+from tests.support.waiting import DEADLINE, PROMPTLY, eventually
 
 pytestmark = pytest.mark.slow
 
 APPLICATION = """
 import asyncio, types
 from django.conf import settings
+from gossip.core.errors import Unavailable
 from gossip.host.entry import daphne_command
+from gossip.host.servers import broken_responses
 
 settings.configure(GOSSIP=types.SimpleNamespace(admission=None))
 daphne_command.install()
+broken_responses.STALLED = 2
 
 async def application(scope, receive, send):
     await receive()
@@ -38,6 +42,13 @@ async def application(scope, receive, send):
         await send({"type": "http.response.start", "status": 200})
         await send({"type": "http.response.body", "body": bytes(500_000), "more_body": True})
         assert scope["path"] != "/broken"
+        if scope["path"] == "/unavailable":
+            raise Unavailable("the database is slow")
+        if scope["path"] == "/idle":
+            await asyncio.sleep(4)
+        for _ in range(1_000 if scope["path"].startswith("/large") else 0):
+            await send({"type": "http.response.body", "body": bytes(16_384), "more_body": True})
+        print("finished", scope["path"], flush=True)
         await send({"type": "http.response.body", "body": scope["scheme"].encode()})
         return
     await send({"type": "websocket.accept"})
@@ -51,16 +62,23 @@ FRAME = header_of_frame(50_000) + b"x" * 50_000
 
 
 @pytest.fixture(scope="module")
-def ports(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[int]]:
-    """Run Daphne, and yield its plain port and its TLS port."""
+def ports() -> list[int]:
+    """Daphne's plain port and its TLS port."""
+    return list(free_ports(2))
+
+
+@pytest.fixture(scope="module", autouse=True)
+def daphne(
+    tmp_path_factory: pytest.TempPathFactory, ports: list[int]
+) -> Iterator[BackgroundProcess]:
     directory = tmp_path_factory.mktemp("daphne")
     (directory / "guarded.py").write_text(APPLICATION)
-    plain, secure = free_ports(2)
+    plain, secure = ports
     tls = f"ssl:{secure}:interface=127.0.0.1:privateKey={certified('localhost', directory)}"
     command = [sys.executable, "-m", "daphne", "-p", str(plain), "-e", tls, "guarded:application"]
-    with BackgroundProcess(command, env=checkout_environment(), cwd=directory):
+    with BackgroundProcess(command, env=checkout_environment(), cwd=directory) as process:
         eventually(lambda: listens(plain) and listens(secure))
-        yield [plain, secure]
+        yield process
 
 
 def test_websocket_is_not_read_while_consumer_is_busy(ports: list[int]) -> None:
@@ -80,6 +98,40 @@ def test_connection_is_closed_each_time_application_fails_mid_response(ports: li
     for _ in range(2):
         with opened(ports[0], get(b"/broken")) as sock:
             assert not read_to_end(sock).endswith(b"0\r\n\r\n")
+
+
+def test_unavailable_node_mid_response_logs_one_line(ports, daphne):
+    before = len(daphne.text)
+    with opened(ports[0], get(b"/unavailable")) as sock:
+        assert not read_to_end(sock).endswith(b"0\r\n\r\n")
+    daphne.wait_for("the database is slow")
+    assert "Traceback" not in daphne.text[before:]
+    assert daphne.text.count("answer_broken_off") == 1
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs TCP_USER_TIMEOUT")
+@pytest.mark.parametrize("secure", [False, True])
+def test_client_that_stops_reading_is_disconnected(ports, daphne, secure):
+    context = ssl.create_default_context()
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    with context.wrap_socket(opened(ports[1])) if secure else opened(ports[0]) as sock:
+        sock.sendall(get(f"/large/{secure}".encode()))
+        daphne.wait_for(f"finished /large/{secure}", PROMPTLY)
+        assert not read_to_end(sock).endswith(b"0\r\n\r\n")
+
+
+def test_slow_reader_receives_whole_response(ports):
+    with opened(ports[0], get(b"/large", b"Connection: close")) as sock:
+        for _ in range(50):
+            assert sock.recv(32_768)
+            time.sleep(0.1)
+        assert read_to_end(sock).endswith(b"0\r\n\r\n")
+
+
+def test_idle_stream_stays_open(ports):
+    with opened(ports[0], get(b"/idle", b"Connection: close")) as sock:
+        sock.settimeout(DEADLINE)
+        assert read_to_end(sock).endswith(b"0\r\n\r\n")
 
 
 def test_http_and_websockets_work_over_daphne_tls(ports: list[int]) -> None:

@@ -31,7 +31,7 @@ def test_blocking_read_of_unusable_database_raises_unavailable(stored):
 @pytest.mark.parametrize("error", [ConfigurationError, TimeoutError])
 async def test_async_read_of_unusable_database_raises_unavailable(stored, monkeypatch, error):
     monkeypatch.setattr(database_reads, "contents", failing(error()))
-    with pytest.raises(Unavailable, match="neither a worker nor the database answers"):
+    with pytest.raises(Unavailable, match=r"neither a worker nor the database answers: \w"):
         await stored.contents()
 
 

@@ -12,11 +12,14 @@ from django.contrib.sessions.exceptions import SessionInterrupted
 from django.contrib.sessions.middleware import SessionMiddleware
 from django.db import DEFAULT_DB_ALIAS, DatabaseError, connection
 from django.http import HttpRequest, HttpResponse
+from django.utils import timezone
 
 from gossip.stores.errors import database_error
 from gossip.stores.full_disk import error_code, is_full_disk
 from gossip.utils.log import get_logger
 
+MAX_REMOVED: Final = 500
+"""How many expired sessions one login deletes. On SQLite, the node's writes wait meanwhile."""
 _NO_TABLE: Final = frozenset({"SQLITE_ERROR", "42P01"})
 """SQLite's and PostgreSQL's error codes for a missing table."""
 
@@ -24,12 +27,13 @@ _log = get_logger()
 
 
 def remove_expired(request: HttpRequest | None, **_: Any) -> None:
-    """Delete the expired sessions from the database. This receives `user_logged_in`.
+    """Delete up to `MAX_REMOVED` expired sessions. This receives `user_logged_in`.
 
     Only a login adds a session in the admin, so nobody has to schedule `manage.py clearsessions`.
     """
     if isinstance(session := getattr(request, "session", None), SessionStore):
-        session.clear_expired()
+        expired = session.get_model_class().objects.filter(expire_date__lt=timezone.now())
+        expired.filter(pk__in=list(expired.values_list("pk", flat=True)[:MAX_REMOVED])).delete()
 
 
 def save_now(request: HttpRequest, response: HttpResponse) -> None:
@@ -55,6 +59,12 @@ def unavailable(action: str, error: DatabaseError) -> HttpResponse:
     detail = str(database_error(DEFAULT_DB_ALIAS, error))
     if is_full_disk(DEFAULT_DB_ALIAS, error):
         why = "the database's disk is full. Free some space, and try again."
+    elif error_code(error).startswith("SQLITE_BUSY"):
+        why = "the database is busy with other writes. Try again."
+        detail = (
+            "other writes kept the database locked. If the node is handling many writes, move its"
+            " data to a faster disk. Otherwise, look for a program that has a transaction open."
+        )
     elif error_code(error) in _NO_TABLE:
         remedy = "Run `python manage.py migrate`"
         if settings.GOSSIP.database_alias == DEFAULT_DB_ALIAS and connection.vendor == "sqlite":

@@ -10,6 +10,7 @@ from django.contrib.sessions.models import Session
 from django.db import connection
 from django.test import Client
 from django.utils import timezone
+from structlog.testing import capture_logs
 
 from gossip.admin.login_limit import MAX_ATTEMPTS, LoginLimit
 
@@ -27,14 +28,14 @@ def log_in(client):
     return client.post("/admin/login/", {"username": "admin", "password": "password"})
 
 
-def disk_full_after(writes):
-    """Make every write fail as on a full disk, except for the first `writes`."""
+def writes_fail_after(writes, code="SQLITE_FULL"):
+    """Make every write fail with this error code, except for the first `writes`."""
     numbers = count()
 
     def execute(run, sql, *arguments):
         if sql.startswith(("INSERT", "UPDATE", "DELETE")) and next(numbers) >= writes:
-            error = sqlite3.OperationalError("database or disk is full")
-            error.sqlite_errorname = "SQLITE_FULL"
+            error = sqlite3.OperationalError("the write failed")
+            error.sqlite_errorname = code
             with connection.wrap_database_errors:
                 raise error
         return run(sql, *arguments)
@@ -61,9 +62,26 @@ def test_login_deletes_only_expired_sessions(visitor):
     }
 
 
+def test_login_deletes_limited_number_of_sessions(visitor):
+    past = timezone.now() - timedelta(hours=1)
+    Session.objects.bulk_create(Session(pk=number, expire_date=past) for number in range(1_200))
+    log_in(visitor)
+    assert Session.objects.filter(expire_date=past).count() == 700
+
+
+def test_login_blames_other_writes_for_locked_database(visitor):
+    with writes_fail_after(0, "SQLITE_BUSY"), capture_logs() as logs:
+        response = log_in(visitor)
+    assert response.status_code == 503
+    assert "the database is busy with other writes" in response.text
+    [detail] = [line["detail"] for line in logs if line["event"] == "admin_session_failed"]
+    assert "other writes" in detail
+    assert "backup" not in detail
+
+
 def test_login_explains_full_disk_whichever_write_fails(visitor):
     for writes in range(MAX_ATTEMPTS):
-        with disk_full_after(writes):
+        with writes_fail_after(writes):
             response = log_in(visitor)
         if response.status_code != 503:
             break
@@ -75,13 +93,13 @@ def test_login_explains_full_disk_whichever_write_fails(visitor):
 
 
 def test_logins_on_full_disk_do_not_count_as_failed(visitor):
-    with disk_full_after(0):
+    with writes_fail_after(0):
         assert {log_in(visitor).status_code for _ in range(MAX_ATTEMPTS + 1)} == {503}
     assert log_in(visitor).status_code == 302
 
 
 def test_logout_on_full_disk_reports_failure(client):
-    with disk_full_after(0):
+    with writes_fail_after(0):
         response = client.post("/admin/logout/")
     assert response.status_code == 503
     assert "You can't log out, because the database's disk is full" in response.text

@@ -25,7 +25,7 @@ from gossip.stores.errors import REPLACE_FILE, explaining_errors
 from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
 from gossip.stores.row_scan import LocatedRow, delete_row, select_after, select_keys
 from gossip.stores.rows import upsert_entries
-from gossip.stores.sync_status import is_complete, stored_sync_status
+from gossip.stores.sync_status import proven_sync_status, stored_sync_status
 from gossip.utils.log import get_logger
 
 log = get_logger()
@@ -162,9 +162,9 @@ def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str
         ConfigurationError: The database can't be read.
     """
     with explaining_errors(alias):
-        if not is_complete(alias):
+        if not (sync_status := proven_sync_status(alias)).complete:
             return _BEHIND
-        if key and stored_sync_status(alias).shortfall:
+        if key and sync_status.shortfall:
             return QUOTA_TOO_SMALL
         with connections[alias].cursor() as cursor:
             # Return early if nothing is quarantined, which is almost always the case. The full

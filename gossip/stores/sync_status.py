@@ -18,7 +18,6 @@ from zlib import crc32
 
 import msgspec
 from django.db import connections
-from django.db.models import BinaryField
 
 from gossip.core.replica.sync_status import NEW, SyncStatus
 from gossip.models import NodeRow
@@ -74,27 +73,28 @@ def replace_cluster(alias: str, name: str) -> bool:
     return before not in {None, msgspec.json.encode(name)}
 
 
-def is_complete(alias: str) -> bool:
-    """Return True if the node has finished its initial sync.
+def proven_sync_status(alias: str) -> SyncStatus:
+    """Return the stored sync status, which is incomplete if no node has used the database yet.
 
-    Until then, a key that is missing from the database may still exist in the cluster.
+    Until it is complete, a key that is missing from the database may still exist in the cluster.
     """
-    if not (parts := _parts(alias, "standing")):
-        # A node row without a status means that the data predates this table, and is complete.
-        # However, a new node may have saved both its row and its status since our first query, so
-        # confirm that the status is still missing.
-        return NodeRow.objects.using(alias).exists() and not _parts(alias, "standing")
-    try:
-        return _decoded(parts, "standing", SyncStatus).complete
-    except msgspec.DecodeError:
-        return False
+    if (sync_status := _stored(alias)) is not None:
+        return sync_status
+    # A node row without a status means that the data predates this table, and is complete.
+    # However, a new node may have saved both its row and its status since our first query, so
+    # read the status again.
+    return stored_sync_status(alias) if NodeRow.objects.using(alias).exists() else NEW
 
 
 def stored_sync_status(alias: str) -> SyncStatus:
     """Return the stored sync status. If there is none, as after an import, assume complete data."""
+    return _stored(alias) or SyncStatus()
+
+
+def _stored(alias: str) -> SyncStatus | None:
     try:
         parts = _parts(alias, "standing")
-        return _decoded(parts, "standing", SyncStatus) if parts else SyncStatus()
+        return _decoded(parts, "standing", SyncStatus) if parts else None
     except msgspec.DecodeError:
         return UNREADABLE
 
@@ -114,7 +114,7 @@ def _parts(alias: str, *names: str) -> dict[str, bytes | None]:
     # Cast the content to bytes, because SQLite allows any type in any column. Use raw SQL, because
     # a project's `models.py` may read a key while it is being imported, and the ORM's `Cast`
     # doesn't work until all models are loaded.
-    cast = f"CAST(content AS {BinaryField().db_type(connection)})"
+    cast = f"CAST(content AS {connection.data_types['BinaryField']})"
     wanted = f"part IN ({', '.join(['%s'] * len(names))})"
     with connection.cursor() as cursor:
         cursor.execute(f"SELECT part, {cast}, checksum FROM gossip_standing WHERE {wanted}", names)  # noqa: S608

@@ -16,6 +16,7 @@ from gossip.api.responses import json_text
 from gossip.api.scopes import require_right, rights_of
 from gossip.consul.base import QueryView, UnsupportedFeature, integer
 from gossip.consul.blocking import SMALL_BODY_BYTES, Concerns, any_change, require_complete
+from gossip.core.replica.folders import folder_of
 from gossip.services import Absent, All, AtVersion, Change, ChangeKind, Condition, Entry, Present
 from gossip.transfer.formats.consul import is_ambiguous, value_to_store
 
@@ -26,8 +27,6 @@ RAW: Final = {
     "Content-Security-Policy": "sandbox",
 }
 _KINDS: Final = frozenset({ChangeKind.DATA_SET, ChangeKind.DATA_DELETED})
-_LAST: Final = "\U0010ffff"
-"""The highest Unicode character. A listing appends it to a folder's name to skip the folder."""
 
 
 class KvView(QueryView):
@@ -165,37 +164,19 @@ class KvView(QueryView):
         ignore writes to keys that are already listed.
         """
         listed, last = b"\n", None
-        async for step in self._steps_of_names():
-            names = [name for name in dict.fromkeys(step) if name != last]
-            last = step[-1]
+        rights, separator = rights_of(self.request), self.request.GET.get("separator", "")
+        async for step in scopes.slices(rights, prefix=self.key, separator=separator):
+            found = [_name(entry.key, self.key, separator) for entry in step]
+            names, last = [name for name in dict.fromkeys(found) if name != last], found[-1]
             if len(listed) <= SMALL_BODY_BYTES:
                 listed += _lines(names)
             yield _items(names)
         self._listed = listed if len(listed) <= SMALL_BODY_BYTES else b""
 
-    async def _steps_of_names(self) -> AsyncIterator[list[str]]:
-        """Yield the names for a `?keys` response, in chunks.
-
-        With `?separator=/`, all keys in the folder `a/` have the name `a/`. So if a whole chunk is
-        inside one folder, skip the rest of that folder.
-        """
-        rights, separator = rights_of(self.request), self.request.GET.get("separator", "")
-        after: str | None = ""
-        while after is not None:
-            steps, after = scopes.slices(rights, prefix=self.key, after=after), None
-            async for step in steps:
-                yield (names := [_name(entry.key, self.key, separator) for entry in step])
-                # Keys in one folder are all listed as that folder's name, such as `a/`. If the
-                # whole chunk has one name, skip the folder's remaining keys.
-                if len(names) > 1 and names[0] == names[-1]:
-                    after = max(step[-1].key, names[-1] + _LAST)
-                    break
-
 
 def _name(key: str, prefix: str, separator: str) -> str:
     """Truncate the key after the first separator that follows the prefix, as `?keys` does."""
-    at = key.find(separator, len(prefix)) if separator else -1
-    return key if at < 0 else key[: at + len(separator)]
+    return folder_of(key, prefix, separator) or key
 
 
 def _items(items: Sequence[object]) -> bytes:

@@ -8,6 +8,7 @@ import time
 from typing import Final, NamedTuple
 
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.folders import end_of, folder_of
 from gossip.dashboard.queries import MAX_SEARCH_LENGTH, ROWS, PageParams
 from gossip.dashboard.rows import EntryTableRow, entry_row
 from gossip.services.reads import Listing, aslices_of
@@ -20,7 +21,8 @@ MAX_SCANNED: Final = 50_000
 This limits the work if the scan has to skip many expired keys that have no tombstone yet. The scan
 also has to skip tombstones if it reads from the database because the worker is down.
 """
-_LAST: Final = "\U0010ffff"
+_MORE: Final = 500
+"""How many entries to request at a time if the first listing didn't fill the page."""
 
 
 class Link(NamedTuple):
@@ -48,47 +50,40 @@ class _Scan:
         self.entries: list[Entry] = []
         self.scanned = 0
         self.full = False
-        self._flat, self._now = query.flat, now
+        self._separator, self._now = "" if query.flat else SEPARATOR, now
 
     async def run(self) -> None:
-        while await self._read_to_a_large_folder():
-            pass
+        # One listing is enough, unless keys have expired or the database doesn't skip folders.
+        limit = ROWS + 1
+        while await self._read(limit) == limit and not self.full and self.scanned < MAX_SCANNED:
+            limit = min(_MORE, MAX_SCANNED - self.scanned)
 
-    async def _read_to_a_large_folder(self) -> bool:
-        """Read entries until the page is complete, or until a large folder should be skipped.
-
-        Return True if a chunk of entries ends inside a folder that is already on the page. The
-        caller then starts a new listing after that folder, instead of reading all of its keys.
-        """
+    async def _read(self, limit: int) -> int:
+        """Add up to `limit` more entries to the page, and return how many were read."""
         # Accept a partial listing, because the page shows a warning if keys may be missing.
-        wanted = Listing(self.prefix, self.after, partial=True, unfiltered=True)
-        async for step in aslices_of(wanted):
+        wanted = Listing(self.prefix, self.after, limit, partial=True, unfiltered=True)
+        before = self.scanned
+        async for step in aslices_of(wanted._replace(separator=self._separator)):
             self.scanned += len(step)
             for entry in step:
                 self._add(entry)
-                if self.full:
-                    return False
-            if self.scanned >= MAX_SCANNED:
-                return False
-            if self.after > step[-1].key:
-                return True
-        return False
+            if self.full:
+                break
+        return self.scanned - before
 
     def _add(self, entry: Entry) -> None:
-        if entry.key <= self.after:
+        if self.full or entry.key <= self.after:
             return
         if not entry.lasts(self._now):
             self.after = entry.key
         elif len(self.folders) + len(self.entries) == ROWS:
             self.full = True
-        elif self._flat or (end := entry.key.find(SEPARATOR, len(self.prefix))) < 0:
+        elif folder := folder_of(entry.key, self.prefix, self._separator):
+            self.folders.append(folder)
+            self.after = end_of(folder)
+        else:
             self.entries.append(entry)
             self.after = entry.key
-        else:
-            self.folders.append(entry.key[: end + 1])
-            # Skip the rest of the folder by continuing after the greatest key that it could
-            # contain.
-            self.after = self.folders[-1].ljust(MAX_SEARCH_LENGTH, _LAST)
 
 
 async def page(query: PageParams, now: int) -> KeysPage:

@@ -2,7 +2,7 @@
 
 import asyncio
 import os
-from collections.abc import AsyncGenerator, Awaitable, Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from itertools import count
 from math import inf
@@ -20,7 +20,7 @@ from gossip.core.errors import GossipError, Unavailable, WriteUnanswered
 from gossip.core.health import Problem
 from gossip.core.stats import Overview
 from gossip.rpc import protocol
-from gossip.rpc.protocol import Method, SendBuffer, Stream, Worker, lag_tolerant_timeout
+from gossip.rpc.protocol import Method, SendBuffer, Worker, lag_tolerant_timeout
 from gossip.rpc.server import Address, authorization
 from gossip.rpc.shared_streams import Receiver
 from gossip.rpc.snapshot import members_outdated
@@ -125,7 +125,7 @@ class RpcClient:
         self.stale: str | None = None
         """Why the latest response may be stale, or None. See `NodeInterface.stale`."""
         self.partial = False
-        """Whether the worker's latest `entries` listing may have skipped corrupt keys."""
+        """Whether the worker's latest listing may have skipped corrupt keys."""
         self.skew = 0
         """A lower bound on how many milliseconds the worker's clock is ahead of ours."""
 
@@ -138,16 +138,6 @@ class RpcClient:
     def session(self) -> object | None:
         """An object that identifies the current RPC connection, or None while not `connected`."""
         return self._session if self._responsive.is_set() else None
-
-    @property
-    def lost_socket(self) -> bool:
-        """Whether the worker's Unix socket file was deleted.
-
-        Existing connections to the worker still work, but new ones can't be opened.
-        """
-        return bool(
-            self._address and self._address.path and not os.access(self._address.path, os.F_OK)
-        )
 
     @property
     def silent_for(self) -> float:
@@ -196,31 +186,6 @@ class RpcClient:
         )
         return result
 
-    async def stream[**P, T](
-        self, within: float, method: Stream[P, T], *arguments: P.args, **_: P.kwargs
-    ) -> AsyncGenerator[T]:
-        """Request a listing from the worker on a new connection, and yield its items.
-
-        Raises `Unavailable` if the worker is lost, or if an item takes more than `within` seconds.
-        """
-        await self._wait_for_session()
-        connection = await self.connect(protocol.STREAM)
-        try:
-            await connection.send(protocol.encode(protocol.call(0, method, arguments)))
-            while True:
-                async with lag_tolerant_timeout(within):
-                    response = protocol.decode_response(await connection.recv(decode=False))
-                self.partial = response.partial
-                if (item := protocol.result_of(method, self._result(response))) is None:
-                    return
-                yield item
-                # Let other tasks run, because `recv` doesn't yield while messages are buffered.
-                await asyncio.sleep(0)
-        except (ConnectionClosed, TimeoutError) as error:
-            raise Unavailable("the worker was lost") from error
-        finally:
-            protocol.abort(connection)
-
     async def subscribe(
         self, request: protocol.RpcRequest, receive: Callable[[Any], None]
     ) -> Callable[[], None]:
@@ -236,7 +201,7 @@ class RpcClient:
         return session.receiver.subscribe(request, receive)
 
     async def connect(self, path: str) -> ClientConnection:
-        """Open a connection to a path on the worker, such as `protocol.STREAM`.
+        """Open a connection to a path on the worker, such as `protocol.SUBSCRIPTIONS`.
 
         Raises `Unavailable` if the worker can't be reached.
         """
@@ -515,7 +480,7 @@ async def _open_connection(address: Address, path: str) -> ClientConnection:
         "max_size": None,
         # `max_queue` counts messages, not bytes, and stream messages can be large. Buffer only one,
         # so that a slow reader's backlog stays in the worker.
-        "max_queue": 1 if path in {protocol.STREAM, protocol.SUBSCRIPTIONS} else 16,
+        "max_queue": 1 if path == protocol.SUBSCRIPTIONS else 16,
         "open_timeout": None,
         "close_timeout": CONNECT_TIMEOUT,
         "ping_interval": PING_INTERVAL,

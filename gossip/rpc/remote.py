@@ -1,15 +1,15 @@
 """Proxy for a node that runs in another process."""
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from concurrent.futures import Future
-from contextlib import AsyncExitStack, aclosing, suppress
+from contextlib import AsyncExitStack, nullcontext, suppress
 from math import inf
+from secrets import token_bytes
 from time import monotonic, monotonic_ns
 
 import msgspec
 
-from gossip.core.client_rules import SYNC_WAIT_TIMEOUT
 from gossip.core.errors import Unavailable, Unsure
 from gossip.core.events import Copies, KeyWrite
 from gossip.core.health import Mark, Problem
@@ -17,7 +17,7 @@ from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.core.user_messages import Outgoing
-from gossip.rpc.client import RESPONSE_TIMEOUT, RpcClient, no_worker
+from gossip.rpc.client import RpcClient, no_worker
 from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.forwarding import ForwardingHub
 from gossip.rpc.protocol import WORKER, Method, Worker
@@ -27,9 +27,9 @@ from gossip.rpc.snapshot import ClusterSnapshot
 from gossip.rpc.subscriptions import RemoteListeners, RemoteWatches
 from gossip.runtime.change_counters import CounterReader
 from gossip.runtime.history import Record
-from gossip.runtime.in_process import STEPS_AT_ONCE
 from gossip.runtime.instruments import Vitals
 from gossip.runtime.interfaces import STEP, NodeInterface
+from gossip.runtime.scans import Scan, by_prefix
 from gossip.runtime.streams.listeners import Listener, Topics
 from gossip.runtime.streams.watch import ChangeFilter, Watch
 from gossip.runtime.streams.watchers import WatchCounts
@@ -38,11 +38,14 @@ from gossip.runtime.write_queue import Written
 
 BLOCKING_TIMEOUT = 1.0
 """Seconds that a synchronous read may block the event loop while it waits for the worker."""
-KEPT_STREAMS = 16
-"""The maximum number of `entries` listings that keep a connection open between chunks.
+LISTINGS_AT_ONCE = 16
+"""The most listings that wait for the worker at once, and the most that hold chunks read ahead.
 
-Each connection uses about 1 MB of memory in this process, and as much in the worker.
+The first limit keeps listings from delaying other calls. The second bounds the memory that stalled
+readers use, at about 1 MB each.
 """
+READ_AHEAD = 8
+"""How many chunks a listing requests in one call, because a call costs as much as a chunk."""
 
 
 class RemoteNode:
@@ -64,8 +67,8 @@ class RemoteNode:
         """Additional resources that `close` releases after everything else."""
         self.client = RpcClient(find, self._end_streams, name)
         self.stored = StoredEntries(alias)
-        self._kept_streams = asyncio.Semaphore(KEPT_STREAMS)
-        self._turns = asyncio.Semaphore(STEPS_AT_ONCE)
+        self._turns = asyncio.Semaphore(LISTINGS_AT_ONCE)
+        self._reading_ahead = asyncio.Semaphore(LISTINGS_AT_ONCE)
         self.hub = ForwardingHub(self.client)
         self.loop = asyncio.get_running_loop()
         self._watches = RemoteWatches(self.client)
@@ -252,57 +255,37 @@ class RemoteNode:
                     self._cache = session, ReadCache(reader)
         return self._cache[1]
 
-    async def entries(
-        self, prefix: str = "", after: str = "", *, live: bool = False
-    ) -> AsyncIterator[list[Entry]]:
+    async def scan(self, wanted: Scan) -> AsyncIterator[list[Entry]]:
         """Yield chunks of entries from the worker, or from the database once the worker is lost."""
+        cursor, most = token_bytes(16), 2
         try:
-            self._require_connection()
-            within = RESPONSE_TIMEOUT if self.ready else RESPONSE_TIMEOUT + SYNC_WAIT_TIMEOUT
-            listing = self._listing(within, prefix, after, live=live)
-            async with aclosing(listing):
-                async for step in listing:
-                    yield step
-                    after = step[-1].key
+            while True:
+                is_crowded = self._reading_ahead.locked()
+                async with nullcontext() if is_crowded else self._reading_ahead:
+                    count = 1 if is_crowded else most
+                    steps = await self._steps(cursor, wanted, count)
+                    is_last = len(steps) < count
+                    while steps:
+                        wanted = wanted._replace(after=steps[0][-1].key)
+                        yield steps.pop(0)
+                        await asyncio.sleep(0)
+                if is_last:
+                    return
+                # Read far ahead only now, because many callers need only the first keys.
+                most = READ_AHEAD
         except Unsure:
             raise
         except Unavailable:
-            async for stored in self._fallback().entries(prefix, after):
+            async for stored in by_prefix(wanted, self._fallback().entries):
                 self._mark_stale()
                 yield stored
             self._mark_stale()
 
-    async def _listing(
-        self, within: float, prefix: str, after: str, *, live: bool
-    ) -> AsyncGenerator[list[Entry]]:
-        """Yield a listing from the worker in chunks.
-
-        If `KEPT_STREAMS` listings already have an open stream, this one opens a short-lived stream
-        for each chunk, taking turns with other listings.
-        """
-        while self.client.lost_socket:
-            # The socket file is gone, so no stream can be opened. Use the existing connection
-            # instead. If the whole data directory was deleted, this listing may be an export that
-            # rescues the last copy of the data.
-            step, self.client.partial = await self.client.call(Worker.step, prefix, after, live)
-            if not step:
-                return
-            yield step
-            after = step[-1].key
-        while True:
-            async with AsyncExitStack() as held:
-                keeps_stream = not self._kept_streams.locked()
-                await held.enter_async_context(self._kept_streams if keeps_stream else self._turns)
-                stream = self.client.stream(within, Worker.steps, prefix, after, live)
-                await held.enter_async_context(aclosing(stream))
-                if keeps_stream:
-                    async for step in stream:
-                        yield step
-                    return
-                if not (step := await anext(stream, [])):
-                    return
-            yield step
-            after = step[-1].key
+    async def _steps(self, cursor: bytes, wanted: Scan, count: int) -> list[list[Entry]]:
+        async with self._turns:
+            found = await self._call_if_connected(Worker.steps, cursor, wanted, count)
+        steps, self.client.partial = found
+        return steps
 
     async def members(self) -> list[MemberView]:
         return await self._latest(Worker.members)

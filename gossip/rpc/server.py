@@ -5,7 +5,7 @@ import errno
 import logging
 import os
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
-from contextlib import aclosing, asynccontextmanager, suppress
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from hmac import compare_digest
 from http import HTTPStatus
@@ -27,6 +27,7 @@ from gossip.rpc.protocol import SendBuffer
 from gossip.rpc.shared_streams import Sender
 from gossip.runtime.change_counters import ChangeCounters, Location
 from gossip.runtime.interfaces import Hub, NodeInterface
+from gossip.runtime.scans import Scan
 from gossip.runtime.streams.listeners import Gap, Message, Topics
 from gossip.runtime.streams.watch import Change, ChangeFilter
 from gossip.runtime.tasks import Tasks
@@ -38,6 +39,8 @@ from gossip.utils.unix_sockets import private_socket
 
 STOP_TIMEOUT: Final = 0.5
 """Seconds that a stopping server waits for its pending responses to be sent."""
+MAX_CURSORS: Final = 1_000
+"""How many unfinished listings the server remembers. Each refers to one chunk of entries."""
 SOCKET: Final = "node.sock"
 """The name of the Unix socket in the data directory. Only its owner may connect."""
 
@@ -132,7 +135,6 @@ class RpcServer:
         """The connections from the node's other processes, except those that relay peer traffic."""
         self._handlers: dict[str, Callable[[ServerConnection], Awaitable[None]]] = {
             protocol.CALLS: self._serve_calls,
-            protocol.STREAM: self._serve_stream,
             protocol.SUBSCRIPTIONS: self._serve_subscriptions,
             protocol.PEER: partial(self._serve_peer, local=False),
             protocol.LOCAL_PEER: partial(self._serve_peer, local=True),
@@ -144,10 +146,11 @@ class RpcServer:
         if settings is not None:
             self._handlers[protocol.SETTINGS] = partial(settings_check.serve, settings)
         self._streams: dict[str, Callable[..., AsyncGenerator[object]]] = {
-            "steps": self._steps,
             "changes": self._changes,
             "messages": self._messages,
         }
+        self._cursors: dict[bytes, AsyncIterator[list[Entry]]] = {}
+        """The unfinished listings, starting with the one that has been idle the longest."""
         self._connected = 0
         self.standbys = 0
         """The number of standby workers that are connected to this server."""
@@ -277,7 +280,7 @@ class RpcServer:
 
     async def _handle_request(self, responses: SendBuffer, request: protocol.RpcRequest) -> None:
         try:
-            ours: dict[str, Any] = {"counters": self._locate_counters, "step": self._step}
+            ours: dict[str, Any] = {"counters": self._locate_counters, "steps": self._steps}
             method = ours.get(request.method) or getattr(self._node, request.method)
             result = await method(*protocol.arguments_of(request))
             response = protocol.result_response(request.number, result, self._node.stale)
@@ -294,9 +297,18 @@ class RpcServer:
     async def _locate_counters(self) -> Location | None:
         return None if self._counters is None else self._counters.location()
 
-    async def _step(self, prefix: str, after: str, live: bool) -> tuple[list[Entry], bool]:
-        async with aclosing(self._steps(prefix, after, live)) as steps:
-            return await anext(steps, []), self._node.partial
+    async def _steps(
+        self, cursor: bytes, wanted: Scan, count: int
+    ) -> tuple[list[list[Entry]], bool]:
+        steps = self._cursors.pop(cursor, None) or self._node.scan(wanted)
+        found: list[list[Entry]] = []
+        while len(found) < count and (step := await anext(steps, None)):
+            found.append(step)
+        if len(found) == count:
+            self._cursors[cursor] = steps
+            if len(self._cursors) > MAX_CURSORS:
+                del self._cursors[next(iter(self._cursors))]
+        return found, self._node.partial
 
     def _extend_counters(self) -> None:
         if self._counters is not None:
@@ -311,27 +323,6 @@ class RpcServer:
 
     async def _serve_subscriptions(self, connection: ServerConnection) -> None:
         await Sender(connection, self._node, self._begin, self._call_tasks).serve()
-
-    async def _serve_stream(self, connection: ServerConnection) -> None:
-        """Send all items and then an end marker, which shows that the stream wasn't cut short."""
-        request = protocol.decode_request(await connection.recv(decode=False))
-        node = self._node
-        try:
-            async with aclosing(await self._begin(request)) as items:
-                item = await anext(items, None)
-                omits = node.partial
-                while item is not None:
-                    response = protocol.result_response(0, item, node.stale, omits)
-                    await connection.send(protocol.encode(response))
-                    item = await anext(items, None)
-            end = protocol.result_response(0, None, node.stale, omits)
-        except GossipError as error:
-            end = protocol.error_response(0, error, node.stale)
-        await connection.send(protocol.encode(end))
-
-    async def _steps(self, prefix: str, after: str, live: bool) -> AsyncGenerator[list[Entry]]:
-        async for step in self._node.entries(prefix, after, live=live):
-            yield step
 
     async def _changes(
         self, interest: ChangeFilter, after: str | None

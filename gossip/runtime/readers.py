@@ -1,17 +1,15 @@
 """Implementations of `NodeReader` that answer in the caller's thread, without a running node."""
 
-# `EmptyReader.entries` must accept the arguments of `NodeReader.entries`, but has no use for them.
-# ruff: noqa: ARG002
-
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator
 
 from gossip.core.replica.entries import Entry
+from gossip.runtime.scans import Scan, by_prefix
 from gossip.runtime.timers import instant
 
 
 class SynchronousReader(ABC):
-    """Provides all the ways to read keys on top of `get_now`, which subclasses implement."""
+    """Provides all the ways to read keys on top of the two methods that subclasses implement."""
 
     loop = None
     stale: str | None = None
@@ -20,6 +18,13 @@ class SynchronousReader(ABC):
     @abstractmethod
     def get_now(self, keys: list[str]) -> list[Entry | None]:
         """Return the entries for these keys, in order, with None for unknown keys."""
+
+    @abstractmethod
+    def entries(self, prefix: str, after: str, /) -> AsyncIterator[list[Entry]]:
+        """Yield chunks of the entries whose keys have `prefix` and sort after `after`."""
+
+    def scan(self, wanted: Scan) -> AsyncIterator[list[Entry]]:
+        return by_prefix(wanted, self.entries)
 
     async def get(self, key: str) -> Entry | None:
         return self.get_now([key])[0]
@@ -41,9 +46,7 @@ class EmptyReader(SynchronousReader):
     def get_now(self, keys: list[str]) -> list[Entry | None]:
         return [None] * len(keys)
 
-    async def entries(
-        self, prefix: str = "", after: str = "", *, live: bool = False
-    ) -> AsyncIterator[list[Entry]]:
+    async def entries(self, _prefix: str, _after: str, /) -> AsyncIterator[list[Entry]]:
         # Yield one empty chunk to make this an async generator. `gossip.services` skips empty
         # chunks.
         yield []

@@ -7,6 +7,7 @@ from typing import Any, Final, NamedTuple
 
 from gossip.core.replica.entries import Entry
 from gossip.runtime.interfaces import STEP, NodeReader
+from gossip.runtime.scans import Scan
 from gossip.runtime.tasks import running_loop
 from gossip.runtime.timers import instant
 from gossip.services.dispatch import read, readable_node, wait
@@ -37,6 +38,10 @@ class Listing(NamedTuple):
     This lets the caller limit the work that a listing does. Unlike `tombstones`, it still allows
     the node to skip tombstones without reading them.
     """
+    separator: str = ""
+    """Lets the node skip all but one key of each folder. See `Scan.separator`."""
+    within: tuple[str, ...] = ()
+    """The parts of `prefix` to list, for a caller that may not read all of it."""
 
 
 async def aget(key: str) -> Entry | None:
@@ -387,8 +392,9 @@ async def _flatten(steps: AsyncIterator[list[Entry]]) -> AsyncIterator[Entry]:
 def _steps(node: NodeReader, wanted: Listing) -> AsyncIterator[list[Entry]]:
     """Return the chunks of a listing. Call this in the node's event loop, if it has one."""
     if wanted.partial or node.peek(NO_KEY)[0]:
-        steps = node.entries(wanted.prefix, wanted.after, live=not wanted.tombstones)
-        return _filtered(steps, wanted)
+        live, limit = not wanted.tombstones, wanted.limit
+        scan = Scan(wanted.prefix, wanted.after, live, limit, wanted.separator, wanted.within)
+        return _filtered(node, node.scan(scan), wanted)
     return _steps_if_caught_up(node, wanted)
 
 
@@ -401,10 +407,12 @@ async def _steps_if_caught_up(node: NodeReader, wanted: Listing) -> AsyncIterato
 
 
 async def _filtered(
-    steps: AsyncIterator[list[Entry]], wanted: Listing
+    node: NodeReader, steps: AsyncIterator[list[Entry]], wanted: Listing
 ) -> AsyncIterator[list[Entry]]:
     left, keeps_all = wanted.limit, wanted.tombstones or wanted.unfiltered
+    received = 0
     async for step in steps:
+        received += len(step)
         # Read the clock after the chunk has arrived. If the node receives an entry that has already
         # expired, it notifies no watcher, so a watcher that listed the entry would keep it forever.
         now = instant().wall
@@ -416,6 +424,10 @@ async def _filtered(
             yield found
         if left == 0:
             return
+    if wanted.limit and received >= wanted.limit:
+        # The node may have stopped early, because it counted keys that have expired since.
+        async for found in _steps(node, wanted._replace(after=step[-1].key, limit=left)):
+            yield found
 
 
 async def _steps_for_loop(node: NodeReader, wanted: Listing) -> AsyncIterator[list[Entry]]:

@@ -104,19 +104,6 @@ async def test_value_change_reruns_blocking_query_for_key_names_if_listing_is_la
     assert len((await task).json()) == 101
 
 
-async def test_listing_with_separator_skips_reading_folder_contents(
-    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    last = "\U0010ffff"
-    sizes = {"a/": 10 * STEP, "b/": 3, "c/": 10 * STEP, f"d/{last}": 2 * STEP + 1}
-    keys = [f"{folder}{n}" for folder, size in sizes.items() for n in range(size)]
-    fake.hold(*(Entry(key, 5, b"1") for key in (*keys, "a", "a0", "c0", "e")))
-    steps = count_steps(fake, monkeypatch)
-    names = (await client.get("/v1/kv/?keys&separator=/")).json()
-    assert names == ["a", "a/", "a0", "b/", "c/", "c0", "d/", "e"]
-    assert len(steps) <= 7
-
-
 @pytest.mark.parametrize("options", ["", "raw"])
 async def test_index_of_single_key_equals_key_version(
     client: httpx.AsyncClient, fake: FakeNode, options: str

@@ -42,7 +42,7 @@ async def test_pagination_lists_each_folder_and_key_exactly_once(
 
 
 @pytest.mark.parametrize("name", ["k", "\U0010ffff\U0010ffff"])
-async def test_listing_skips_contents_of_large_folder(
+async def test_listing_skips_large_folder_even_if_reader_does_not(
     fake: FakeNode, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
     fake.hold(*(Entry(f"{it}/{name}{n}", 1, b"1") for it in "ab" for n in range(10 * STEP)))

@@ -11,6 +11,7 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address, RpcServer, local_address, serve_locally
 from gossip.runtime.interfaces import STEP
+from gossip.runtime.scans import Scan
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
 from tests.gossip.stores.databases import database_at
@@ -45,7 +46,7 @@ class World:
         await until(lambda: not self.remote.client.connected)
 
     async def listed(self, prefix: str = "", after: str = "") -> list[Entry]:
-        return [each async for step in self.remote.entries(prefix, after) for each in step]
+        return [each async for step in self.remote.scan(Scan(prefix, after)) for each in step]
 
 
 @pytest.fixture

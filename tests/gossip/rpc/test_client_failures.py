@@ -12,6 +12,7 @@ from gossip.rpc import protocol
 from gossip.rpc.client import RpcClient, WrongWorker
 from gossip.rpc.protocol import Worker
 from gossip.rpc.server import Address, RpcServer
+from gossip.runtime.scans import Scan
 from gossip.runtime.streams.watch import ChangeFilter
 from tests.support.fakes.fake_hub import Listening
 from tests.support.fakes.fake_node import FakeNode
@@ -98,18 +99,19 @@ async def test_connection_error_is_reported_without_worker_address(
 
 async def test_listing_raises_unavailable_if_worker_is_lost(world, monkeypatch):
     async def stalled(*_, **__):
-        yield []
+        asked.set()
         await resumed.wait()
+        yield []
 
-    resumed = asyncio.Event()
+    asked, resumed = asyncio.Event(), asyncio.Event()
     monkeypatch.setattr(FakeNode, "entries", stalled)
     await world.client.begin()
-    listing = world.client.stream(DEADLINE, Worker.steps, "", "", False)
-    assert await anext(listing) == []
+    listing = asyncio.create_task(world.client.call(Worker.steps, b"cursor", Scan(), 1))
+    await asked.wait()
     await world.search_fails(WrongWorker("another database"))
     resumed.set()
     with pytest.raises(Unavailable, match="the worker was lost"):
-        await anext(listing)
+        await listing
 
 
 async def test_unexpected_worker_exception_ends_subscription_with_unavailable(world, monkeypatch):

@@ -1,45 +1,54 @@
 """Key listings in a process other than the worker."""
 
 import asyncio
-from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 
 from gossip.core.events import KeyWrite
-from gossip.rpc.remote import KEPT_STREAMS
+from gossip.rpc.remote import LISTINGS_AT_ONCE
 from gossip.runtime.interfaces import STEP
+from gossip.runtime.scans import Scan
 from tests.support.fakes.node_interfaces import same_machine, socket_path
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE
 
 __all__ = ["socket_path"]
 
 
+KEYS = [f"{number:04}" for number in range(2 * STEP)]
+
+
 @pytest.mark.slow
-async def test_concurrent_listings_return_all_keys_despite_limit_on_open_rpc_streams(
-    socket_path: str,
-) -> None:
-    keys = [f"{number:04}" for number in range(2 * STEP)]
+async def test_each_of_many_open_listings_is_from_one_moment(socket_path: str, monkeypatch) -> None:
+    monkeypatch.setattr("gossip.runtime.in_process.SNAPSHOT_TIME", DEADLINE)
     async with same_machine(socket_path) as made:
-        await made.interface.batch([KeyWrite(key, b"1") for key in keys])
-        stream, opened = made.interface.client.stream, set[object]()
-
-        async def counted(*arguments: object) -> AsyncIterator[object]:
-            opened.add(mark := object())
-            try:
-                async for step in stream(*arguments):
-                    yield step
-            finally:
-                opened.remove(mark)
-
-        made.interface.client.stream = counted
-        listings = [made.interface.entries() for _ in range(2 * KEPT_STREAMS)]
+        await made.interface.batch([KeyWrite(key, b"1") for key in KEYS])
+        listings = [made.interface.scan(Scan()) for _ in range(2 * LISTINGS_AT_ONCE)]
         firsts = await asyncio.gather(*map(anext, listings))
-        assert len(opened) == KEPT_STREAMS
+        await made.interface.batch([KeyWrite(key, b"2") for key in KEYS])
         for first, listing in zip(firsts, listings, strict=True):
-            steps = [first, *[step async for step in listing]]
-            assert [entry.key for step in steps for entry in step] == keys
-        await until(lambda: not opened)
+            entries = first + [entry async for step in listing for entry in step]
+            assert [(entry.key, entry.value) for entry in entries] == [(key, 1) for key in KEYS]
+
+
+async def test_listing_resumes_after_worker_forgets_cursor(socket_path: str, monkeypatch) -> None:
+    monkeypatch.setattr("gossip.rpc.server.MAX_CURSORS", 0)
+    monkeypatch.setattr("gossip.runtime.in_process.STEP", STEP // 2)
+    async with same_machine(socket_path) as made:
+        await made.interface.batch([KeyWrite(key, b"1") for key in KEYS])
+        listing = made.interface.scan(Scan())
+        first = await anext(listing)
+        await made.interface.batch([KeyWrite(key, b"2") for key in KEYS])
+        entries = first + [entry async for step in listing for entry in step]
+        assert [entry.key for entry in entries] == KEYS
+        assert [entry.value for entry in entries] == [1] * STEP + [2] * STEP
+
+
+async def test_worker_sends_no_more_than_limit(socket_path: str) -> None:
+    async with same_machine(socket_path) as made:
+        await made.interface.batch([KeyWrite(key, b"1") for key in KEYS])
+        steps = made.interface.scan(Scan(limit=2))
+        assert [entry.key async for step in steps for entry in step] == KEYS[:2]
 
 
 @pytest.mark.parametrize("socket_deleted", [False, True])
@@ -52,5 +61,5 @@ async def test_worker_sends_tombstones_only_if_listing_needs_them(
         if socket_deleted:
             await asyncio.to_thread(Path(socket_path).unlink)
         for live, expected in ((True, "ac"), (False, "abc")):
-            steps = made.interface.entries(live=live)
+            steps = made.interface.scan(Scan(live=live))
             assert "".join([entry.key async for step in steps for entry in step]) == expected

@@ -16,12 +16,13 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import MemberFilter, Stats
 from gossip.rpc import client as upstream
-from gossip.rpc import protocol, remote
+from gossip.rpc import protocol
 from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.protocol import Worker
 from gossip.rpc.server import local_address
 from gossip.rpc.snapshot import parse, take
 from gossip.runtime.interfaces import STEP
+from gossip.runtime.scans import Scan
 from gossip.runtime.streams.watch import ChangeFilter, WatchEnded
 from gossip.runtime.timers import instant
 from gossip.stores.rows import upsert_entries
@@ -98,7 +99,6 @@ async def test_reads_fall_back_to_database_after_worker_stops(world: World) -> N
 async def test_reads_fall_back_to_database_while_worker_hangs(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(remote, "RESPONSE_TIMEOUT", 0.05)
     monkeypatch.setattr(upstream, "RESPONSE_TIMEOUT", 0.05)
     monkeypatch.setattr(upstream, "CHECK_INTERVAL", 0.05)
     resumed = asyncio.Event()
@@ -121,13 +121,14 @@ async def test_listing_continues_from_database_if_worker_is_lost_midway(
     gone = asyncio.Event()
 
     async def broken_off(prefix: str, after: str, *, live: bool) -> AsyncIterator[list[Entry]]:
-        yield STORED[:STEP]
+        yield STORED[:1]
+        yield STORED[1:STEP]
         await gone.wait()
         raise Unavailable(how)
 
     monkeypatch.setattr(world.node, "entries", broken_off)
-    listing = world.remote.entries()
-    assert await anext(listing) == STORED[:STEP]
+    listing = world.remote.scan(Scan())
+    assert await anext(listing) + await anext(listing) == STORED[:STEP]
     if how == "lost":
         gone.set()
     else:
@@ -279,7 +280,7 @@ async def test_database_listing_limits_chunk_size_in_bytes(world, alias):
     large = [Entry(f"large{number}", 1, b'"%b"' % (b"x" * 40_000)) for number in range(5)]
     await asyncio.to_thread(lambda: (upsert_entries(alias, large), connections[alias].close()))
     await world.stop()
-    assert [len(step) async for step in world.remote.entries("large")] == [2, 2, 1]
+    assert [len(step) async for step in world.remote.scan(Scan("large"))] == [2, 2, 1]
 
 
 @pytest.mark.parametrize("closed", [False, True])

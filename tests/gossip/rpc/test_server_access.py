@@ -14,7 +14,10 @@ from gossip.core.errors import ConfigurationError, Unavailable
 from gossip.rpc import protocol
 from gossip.rpc.protocol import Worker
 from gossip.rpc.server import RpcServer
+from gossip.rpc.shared_streams import Receiver
+from gossip.runtime.scans import Scan
 from gossip.runtime.streams.watch import ChangeFilter
+from gossip.runtime.tasks import Tasks
 from gossip.utils.unix_sockets import connected_socket
 from tests.support.fakes.fake_hub import Listening
 from tests.support.fakes.fake_node import FakeNode
@@ -112,17 +115,23 @@ async def test_replaced_worker_rejects_write(tcp):
     assert await tcp.node.get("k") is None
 
 
-@pytest.mark.parametrize(
-    ("method", "arguments"),
-    [(Worker.steps, ("", "", False)), (Worker.changes, (ChangeFilter(), None))],
-    ids=["listing", "watch"],
-)
-async def test_replaced_worker_rejects_stream(tcp, method, arguments):
+async def test_replaced_worker_rejects_listing(tcp):
     tcp.taken_over = True
-    connection = await tcp.connect(protocol.STREAM)
-    await connection.send(protocol.encode(protocol.call(0, method, arguments)))
-    response = protocol.decode_response(await asyncio.wait_for(connection.recv(), DEADLINE))
+    response = await call(await tcp.connect(protocol.CALLS), Worker.steps, b"cursor", Scan(), 1)
     assert response.fault.text == "another worker has taken over"
+
+
+async def test_replaced_worker_rejects_watch(tcp):
+    tcp.taken_over = True
+    results, tasks = asyncio.Queue(), Tasks()
+
+    def result(response):
+        raise protocol.to_exception(response.fault)
+
+    receiver = Receiver(tcp.connect, result, tasks)
+    receiver.subscribe(protocol.call(0, Worker.changes, (ChangeFilter(), None)), results.put_nowait)
+    assert str(await asyncio.wait_for(results.get(), DEADLINE)) == "another worker has taken over"
+    await tasks.stop()
 
 
 async def test_process_and_standby_counts_follow_open_connections(tcp):

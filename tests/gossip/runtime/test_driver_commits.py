@@ -14,6 +14,7 @@ from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
 from gossip.runtime.driver import Driver
 from gossip.runtime.engine import Engine
+from gossip.runtime.scans import Scan
 from gossip.runtime.streams.watch import ChangeFilter
 from gossip.runtime.tasks import cancel
 from gossip.runtime.timers import instant
@@ -99,7 +100,7 @@ async def test_write_is_not_readable_before_commit(cluster):
     watch = await node.watch(ChangeFilter(key=KEY), None, asyncio.get_running_loop())
     write = await cluster.pending_write()
     assert await node.get(KEY) is None
-    assert [step async for step in node.entries(KEY)] == []
+    assert [step async for step in node.scan(Scan(KEY))] == []
     assert not watch.has_changes
     cluster.journal.release()
     written = (await write).result

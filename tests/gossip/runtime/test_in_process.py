@@ -7,6 +7,7 @@ import pytest
 from gossip.core.events import KeyWrite
 from gossip.runtime.in_process import STEPS_AT_ONCE
 from gossip.runtime.interfaces import STEP
+from gossip.runtime.scans import Scan
 from tests.support.fakes.node_interfaces import in_process
 from tests.support.waiting import DEADLINE
 
@@ -19,7 +20,7 @@ async def test_concurrent_listings_read_limited_number_of_chunks_per_event_loop_
         steps: list[int] = []
 
         async def read() -> None:
-            async for step in made.interface.entries():
+            async for step in made.interface.scan(Scan()):
                 steps.append(len(step))  # noqa: PERF401  (another task watches the list grow)
 
         crowd = asyncio.gather(*(read() for _ in range(CROWD)))
@@ -33,19 +34,21 @@ async def test_concurrent_listings_read_limited_number_of_chunks_per_event_loop_
 async def test_stalled_or_cancelled_listings_do_not_block_new_listings() -> None:
     async with in_process() as made, asyncio.timeout(DEADLINE):
         await made.interface.write("k", b"1")
-        listings = [made.interface.entries() for _ in range(CROWD)]
+        listings = [made.interface.scan(Scan()) for _ in range(CROWD)]
         firsts = [asyncio.ensure_future(anext(listing)) for listing in listings]
         await asyncio.sleep(0)
         for leaving in firsts[::2]:
             leaving.cancel()
         await asyncio.wait(firsts)
-        assert len([step async for step in made.interface.entries()]) == 1
+        assert len([step async for step in made.interface.scan(Scan())]) == 1
 
 
 async def test_throttled_listing_excludes_writes_committed_while_it_waits() -> None:
     async with in_process() as made:
         await made.interface.write("b", b"1")
-        firsts = [asyncio.ensure_future(anext(made.interface.entries())) for _ in range(20 * CROWD)]
+        firsts = [
+            asyncio.ensure_future(anext(made.interface.scan(Scan()))) for _ in range(20 * CROWD)
+        ]
         await asyncio.sleep(0)
         await made.interface.batch([KeyWrite("a", b"2"), KeyWrite("b", b"2")])
         assert not firsts[-1].done()
@@ -63,7 +66,7 @@ async def test_short_listing_never_shows_half_of_batch(count: int, monkeypatch) 
     monkeypatch.setattr("gossip.runtime.in_process.SNAPSHOT_TIME", DEADLINE)
     async with in_process() as made:
         await made.interface.batch(writes(range(count), 1))
-        listing = made.interface.entries()
+        listing = made.interface.scan(Scan())
         first = await anext(listing)
         await made.interface.batch(writes(range(1, count + 1), 2))
         entries = first + [entry async for step in listing for entry in step]
@@ -75,7 +78,7 @@ async def test_long_listing_has_each_key_once() -> None:
     async with in_process() as made:
         for keys in range(1_000), range(1_000, 1_200):
             await made.interface.batch(writes(keys, 1))
-        listed = [entry.key async for step in made.interface.entries() for entry in step]
+        listed = [entry.key async for step in made.interface.scan(Scan()) for entry in step]
         assert listed == [f"{key:04}" for key in range(1_200)]
 
 
@@ -83,7 +86,7 @@ async def test_stalled_listing_lets_go_of_overwritten_values(monkeypatch) -> Non
     monkeypatch.setattr("gossip.runtime.in_process.SNAPSHOT_TIME", 0)
     async with in_process() as made:
         await made.interface.batch(writes(range(200), 1))
-        listing = made.interface.entries()
+        listing = made.interface.scan(Scan())
         first = await anext(listing)
         await made.interface.batch(writes(range(200), 2))
         rest = [entry.value[0] async for step in listing for entry in step]

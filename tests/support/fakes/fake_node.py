@@ -5,6 +5,7 @@ For a fake that behaves like a healthy node, use `gossip.testing` instead.
 
 import asyncio
 from collections.abc import AsyncIterator
+from functools import partial
 
 import msgspec
 
@@ -20,6 +21,7 @@ from gossip.runtime.history import History, Record
 from gossip.runtime.instruments import Vitals
 from gossip.runtime.interfaces import STEP, Hub
 from gossip.runtime.message_queue import SendRefused
+from gossip.runtime.scans import Scan, by_prefix
 from gossip.runtime.streams.feed import Feed
 from gossip.runtime.streams.listeners import Listener, Listeners, Topics
 from gossip.runtime.streams.watch import ChangeFilter, Watch
@@ -102,6 +104,9 @@ class FakeNode:
 
     def peek_many(self, keys: list[str]) -> dict[str, Entry] | None:
         return None
+
+    def scan(self, wanted: Scan) -> AsyncIterator[list[Entry]]:
+        return by_prefix(wanted, partial(self.entries, live=wanted.live))
 
     def entries(
         self, prefix: str = "", after: str = "", *, live: bool = False

@@ -22,7 +22,7 @@ from gossip.host.election.lease_election import LeaseElection
 from gossip.host.redis.backends import open_layer
 from gossip.host.redis.client import open_redis
 from gossip.rpc.client import RpcClient
-from gossip.rpc.protocol import Worker
+from gossip.rpc.protocol import SUBSCRIPTIONS, Worker
 from gossip.rpc.server import Address
 from gossip.runtime.engine import Engine
 from gossip.runtime.interfaces import TakenOver
@@ -177,10 +177,8 @@ async def test_client_uses_socket_of_lease_holder_if_tcp_address_is_unreachable(
     node = await connect(await republish(world, port=closed_ports[0]), foreign=True)
     try:
         await node.client.wait_connected(DEADLINE)
-        # A stream opens a connection of its own.
-        assert [
-            step async for step in node.client.stream(DEADLINE, Worker.steps, "", "", False)
-        ] == []
+        # Subscriptions use a connection of their own.
+        await (await node.client.connect(SUBSCRIPTIONS)).close()
     finally:
         await node.close()
 

@@ -19,6 +19,7 @@ from gossip.host.redis import store_check
 from gossip.host.redis.backends import open_layer
 from gossip.rpc.server import Address, RpcServer, Store
 from gossip.runtime import registry
+from gossip.runtime.scans import Scan
 from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import upsert_entries
 from tests.support.fakes.fake_hub import Listening
@@ -153,7 +154,7 @@ async def test_reads_do_not_fall_back_to_leftover_sqlite_file(
         with pytest.raises(Unavailable, match="another database"):
             node.get_now(["key"])
         with pytest.raises(Unavailable, match="another database"):
-            await anext(node.entries(), None)
+            await anext(node.scan(Scan()), None)
 
         # The file is still the wrong one after the worker has stopped.
         await redis.delete("{gossip}:place")

@@ -26,6 +26,7 @@ from gossip.rpc.server import Address
 from gossip.runtime.engine import Engine
 from gossip.runtime.interfaces import STEP, NodeInterface
 from gossip.runtime.message_queue import SendRefused
+from gossip.runtime.scans import Scan
 from gossip.runtime.streams.listeners import Message, Topics
 from gossip.runtime.streams.watch import ChangeFilter, ChangeKind, WatchRefused
 from gossip.testing.engine import MemoryEngine
@@ -118,7 +119,7 @@ def node(subject: Subject) -> NodeInterface:
 
 
 async def held(node: NodeInterface, prefix: str = "", after: str = "") -> list[Entry]:
-    return [entry async for step in node.entries(prefix, after) for entry in step]
+    return [entry async for step in node.scan(Scan(prefix, after)) for entry in step]
 
 
 async def test_get_returns_none_for_unwritten_key(node: NodeInterface) -> None:
@@ -201,7 +202,7 @@ async def test_listing_returns_each_existing_key_once_despite_concurrent_writes(
 ) -> None:
     keys = [f"k{number:04}" for number in range(2 * STEP + 1)]
     await asyncio.gather(*(node.write(key, b"1") for key in keys))
-    reading = node.entries(after="k0000")
+    reading = node.scan(Scan(after="k0000"))
     seen = await anext(reading)
     changed = (await node.write(keys[-1], b"2")).result
     await asyncio.gather(*(node.write(f"{key}+", b"1") for key in keys))
@@ -217,13 +218,13 @@ async def test_listing_uses_smaller_chunks_for_large_values() -> None:
     async with in_process() as subject:
         for number in range(5):
             await subject.interface.write(f"k{number}", b'"%b"' % (b"x" * 40_000))
-        assert [len(step) async for step in subject.interface.entries()] == [2, 2, 1]
+        assert [len(step) async for step in subject.interface.scan(Scan())] == [2, 2, 1]
 
 
 @pytest.mark.slow
 async def test_listing_yields_to_event_loop_between_chunks(node: NodeInterface) -> None:
     await asyncio.gather(*(node.write(f"k{number}", b"1") for number in range(2 * STEP)))
-    reading, turn = node.entries(), asyncio.Event()
+    reading, turn = node.scan(Scan()), asyncio.Event()
     await anext(reading)
     node.loop.call_soon(turn.set)
     await anext(reading)
@@ -337,7 +338,7 @@ async def test_many_concurrent_megabyte_batches_all_succeed(node: NodeInterface)
 async def test_listing_excludes_key_written_after_the_listing_was_requested() -> None:
     async with in_process() as made:
         await made.interface.write("a", b"1")
-        reading = made.interface.entries()
+        reading = made.interface.scan(Scan())
         await made.interface.write("b", b"1")
         assert [[entry.key for entry in step] async for step in reading] == [["a"]]
         assert made.interface.stale_for == 0

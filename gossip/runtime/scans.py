@@ -1,0 +1,78 @@
+"""Describes which entries a listing needs, and selects them in the node's process."""
+
+from collections.abc import AsyncIterator, Callable, Iterator
+from itertools import chain
+from typing import Final, NamedTuple
+
+from gossip.core.replica.entries import Entry
+from gossip.core.replica.folders import end_of, folder_of
+from gossip.runtime.timers import instant
+
+_SEEK_AFTER: Final = 16
+"""How many keys of a folder to pass one by one. A small folder isn't worth a new search."""
+
+
+class Scan(NamedTuple):
+    """The entries that `NodeReader.scan` is asked for.
+
+    `live`, `limit` and `separator` only save work. A reader may ignore them, as the database does,
+    so the caller must still filter the result.
+    """
+
+    prefix: str = ""
+    after: str = ""
+    live: bool = False
+    """Whether tombstones may be skipped. Expired entries are still included."""
+    limit: int | None = None
+    """The reader may stop after this many entries. With `live`, expired entries don't count."""
+    separator: str = ""
+    """If set, the reader may replace each folder with its first live key, without a value.
+
+    A folder has all keys that are the same up to the first separator after `prefix`.
+    """
+    within: tuple[str, ...] = ()
+    """Sorted, longer prefixes that don't overlap. If there are any, only their keys are listed."""
+
+
+def select(wanted: Scan, entries: Callable[..., Iterator[Entry]]) -> Iterator[Entry]:
+    """Apply everything but `wanted.limit` to `entries`, which is the core's `Node.entries`."""
+
+    def after(key: str) -> Iterator[Entry]:
+        prefixes = wanted.within or (wanted.prefix,)
+        return chain.from_iterable(entries(each, key, live=wanted.live) for each in prefixes)
+
+    return _one_per_folder(wanted, after) if wanted.separator else after(wanted.after)
+
+
+def limited(entries: Iterator[Entry], left: int, *, live: bool) -> Iterator[Entry]:
+    """Yield entries until `left` of them have counted. See `Scan.limit`."""
+    wall = instant().wall
+    while left and (entry := next(entries, None)):
+        left -= not live or entry.lasts(wall)
+        yield entry
+
+
+async def by_prefix(
+    wanted: Scan, entries: Callable[[str, str], AsyncIterator[list[Entry]]]
+) -> AsyncIterator[list[Entry]]:
+    """Serve a scan from a source that accepts only a prefix and the key to start after."""
+    for prefix in wanted.within or (wanted.prefix,):
+        async for step in entries(prefix, wanted.after):
+            yield step
+
+
+def _one_per_folder(wanted: Scan, after: Callable[[str], Iterator[Entry]]) -> Iterator[Entry]:
+    entries, folder, passed = after(wanted.after), "", 0
+    while entry := next(entries, None):
+        if folder and entry.key.startswith(folder):
+            if (passed := passed + 1) == _SEEK_AFTER:
+                entries = after(end_of(folder))
+            continue
+        name = folder_of(entry.key, wanted.prefix, wanted.separator)
+        if name and entry.lasts(instant().wall):
+            folder, passed = name, 0
+            # Leave out the expiry time too. If the key expired on its way to the caller, the whole
+            # folder would be missing.
+            yield Entry(entry.key, entry.version, b"null")
+        else:
+            yield entry

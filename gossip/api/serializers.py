@@ -116,6 +116,10 @@ class PageQuerySerializer(QueryParamsSerializer):
     limit = PositiveParameter(help_text="The maximum number of keys to return")
 
 
+class StateQuerySerializer(PageQuerySerializer):
+    existing = FlagParameter(help_text="Leave out deleted and expired keys")
+
+
 class ExportQuerySerializer(QueryParamsSerializer):
     prefix = TextParameter(help_text="Return only keys with this prefix")
     partial = FlagParameter(help_text="Export even if keys are missing or can't be read")  # type: ignore[assignment]  # DRF moves fields out of the class

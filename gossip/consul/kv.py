@@ -16,8 +16,8 @@ from gossip.api.responses import json_text
 from gossip.api.scopes import require_right, rights_of
 from gossip.consul.base import QueryView, UnsupportedFeature, integer
 from gossip.consul.blocking import SMALL_BODY_BYTES, Concerns, any_change, require_complete
-from gossip.core.replica.folders import folder_of
 from gossip.services import Absent, All, AtVersion, Change, ChangeKind, Condition, Entry, Present
+from gossip.services.reads import Listing
 from gossip.transfer.formats.consul import is_ambiguous, value_to_store
 
 RAW: Final = {
@@ -53,6 +53,10 @@ class KvView(QueryView):
     @property
     def key(self) -> str:
         return cast("str", self.subject)
+
+    @property
+    def _wanted_names(self) -> Listing:
+        return Listing(self.key, separator=self.request.GET.get("separator", ""))
 
     async def get(self, request: Request, **path: str) -> HttpResponseBase:
         self.lists_keys = "recurse" in request.GET or "keys" in request.GET
@@ -121,10 +125,10 @@ class KvView(QueryView):
 
         A `?keys` response has no values, so overwriting a key that it lists doesn't affect it.
         """
-        listed, prefix, separator = self._listed, self.key, self.request.GET.get("separator", "")
+        listed, wanted = self._listed, self._wanted_names
 
         def concerns(change: Change) -> bool:
-            line = _lines([_name(change.subject, prefix, separator)])
+            line = _lines([wanted.name_of(change.subject)])
             return change.kind is ChangeKind.DATA_DELETED or b"\n" + line not in listed
 
         return concerns if listed else any_change
@@ -164,19 +168,14 @@ class KvView(QueryView):
         ignore writes to keys that are already listed.
         """
         listed, last = b"\n", None
-        rights, separator = rights_of(self.request), self.request.GET.get("separator", "")
-        async for step in scopes.slices(rights, prefix=self.key, separator=separator):
-            found = [_name(entry.key, self.key, separator) for entry in step]
+        wanted = self._wanted_names
+        async for step in scopes.slices(rights_of(self.request), **wanted._asdict()):
+            found = [wanted.name_of(entry.key) for entry in step]
             names, last = [name for name in dict.fromkeys(found) if name != last], found[-1]
             if len(listed) <= SMALL_BODY_BYTES:
                 listed += _lines(names)
             yield _items(names)
         self._listed = listed if len(listed) <= SMALL_BODY_BYTES else b""
-
-
-def _name(key: str, prefix: str, separator: str) -> str:
-    """Truncate the key after the first separator that follows the prefix, as `?keys` does."""
-    return folder_of(key, prefix, separator) or key
 
 
 def _items(items: Sequence[object]) -> bytes:

@@ -6,6 +6,7 @@ from itertools import chain
 from typing import Any, Final, NamedTuple
 
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.folders import folder_of
 from gossip.runtime.interfaces import STEP, NodeReader
 from gossip.runtime.scans import Scan
 from gossip.runtime.tasks import running_loop
@@ -42,6 +43,10 @@ class Listing(NamedTuple):
     """Lets the node skip all but one key of each folder. See `Scan.separator`."""
     within: tuple[str, ...] = ()
     """The parts of `prefix` to list, for a caller that may not read all of it."""
+
+    def name_of(self, key: str) -> str:
+        """Return the key's folder, or the key itself if it isn't in one."""
+        return folder_of(key, self.prefix, self.separator) or key
 
 
 async def aget(key: str) -> Entry | None:

@@ -85,7 +85,7 @@ def batch(writes: Sequence[Write], copies: Copies | None = None) -> Call[list[Ch
         return [
             Change(
                 write.key,
-                stored_value(text),
+                None if write.delete else stored_value(text),
                 payload["version"],
                 payload.get("expiresAt"),
                 write.delete,
@@ -198,9 +198,9 @@ class PrefixDeletion:
             # A token's scope can shrink between two pages, so check a scoped token after each.
             self._is_checked &= result.readable is None
             if self._dry_run:
-                self.count += len(result.entries())
+                self.count += len(result.entries)
             else:
-                self._listed += [Write(entry.key, delete=True) for entry in result.entries()]
+                self._listed += [Write(entry.key, delete=True) for entry in result.entries]
         else:
             self._note_deleted(sum(bool(change.version) for change in result))
         self._plan_next_call()

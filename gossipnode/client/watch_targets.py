@@ -312,7 +312,9 @@ class KeysTarget(WatchTarget[Change]):
     def begin_reading(self, node: int) -> None:
         self.versions.begin_reading(node)
         self._reading_node, self.is_small = node, True
-        self.to_read = page(self.name, limit=1 if self._exact else PAGE, partial=True)
+        self.to_read = page(
+            self.name, limit=1 if self._exact else PAGE, partial=True, watching=True
+        )
 
     def take(self, read: KeyPage) -> Iterator[Change]:
         (self.versions.distrust if read.stale else self.versions.trust)(self._reading_node)

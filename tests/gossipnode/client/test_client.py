@@ -14,6 +14,8 @@ from gossipnode.client import (
     UnexpectedAnswer,
     Unreachable,
     WaitTimeout,
+    Write,
+    in_batches,
 )
 from gossipnode.client.endpoints import PAGE
 from tests.gossipnode.client.both_clients import Connect
@@ -83,10 +85,21 @@ def many(node: NodeProcess) -> list[str]:
     """Store more keys than fit on one page, delete one in the middle, and return the others."""
     keys = [f"many/{number:04}" for number in range(PAGE + 10)]
     with Client(url(node)) as writer:
-        for key in keys:
-            writer.set(key, key)
+        for writes in in_batches(Write(key, key) for key in keys):
+            writer.batch(writes)
         writer.delete(keys.pop(PAGE // 2))
     return keys
+
+
+@pytest.mark.slow
+def test_listing_of_1000_keys_among_deleted_keys_never_shows_half_of_batch(client: Client) -> None:
+    keys = [f"moment/{number:04}" for number in range(1_000)]
+    client.batch([Write(f"{key}-gone", delete=True) for key in keys])
+    client.batch([Write(key, 1) for key in keys])
+    listing = client.entries("moment/")
+    first = next(listing)
+    client.batch([Write(key, 2) for key in keys])
+    assert [entry.value for entry in (first, *listing)] == [1] * 1_000
 
 
 @pytest.mark.slow

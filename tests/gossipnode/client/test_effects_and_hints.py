@@ -156,7 +156,7 @@ def test_delete_prefix_has_unknown_effect_only_after_deleting_some_keys(connect,
     with pytest.raises(Unavailable) as untouched:
         client.delete_prefix("partly/", copies=9)
     deletion = batches.PrefixDeletion("partly/", None)
-    deletion.take(endpoints.KeyPage((Change("partly/a", 1, 1),), None))
+    deletion.take(endpoints.KeyPage((), None, entries=(endpoints.Entry("partly/a", 1, 1),)))
     deletion.take(batches.Checked([], signatures_required=False))
     deletion.take([Change("partly/a", version=2, deleted=True)])
     with pytest.raises(Unreachable) as interrupted, deletion.step():

@@ -517,9 +517,12 @@ def test_all_write_commands_support_copies_option(
 
 def test_delete_prefix_reports_deletes_that_reached_too_few_replicas(run: Run) -> None:
     late = {"success": False, "message": "The write is made", "copies": 1}
-    with failing_node(listed(a={"value": 1, "version": 1}), (504, late)) as (address, bodies):
+    found = listed(a={"value": 1, "version": 1})
+    allowed = 200, {"success": True, "foreign": [], "signaturesRequired": False}
+    with failing_node(found, allowed, (504, late)) as (address, bodies):
         done = run("delete", "--prefix", "a", "--copies", "2", "--url", address)
-    assert (done.code, len(bodies)) == (ExitCode.UNCONFIRMED, 1)
+    assert done.code == ExitCode.UNCONFIRMED
+    assert ["check" in body for body in bodies] == [True, False]
     assert "deleted 1 key, but too few nodes confirmed it" in done.errors
 
 

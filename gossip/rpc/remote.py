@@ -257,13 +257,13 @@ class RemoteNode:
 
     async def scan(self, wanted: Scan) -> AsyncIterator[list[Entry]]:
         """Yield chunks of entries from the worker, or from the database once the worker is lost."""
-        cursor, most = token_bytes(16), 2
+        session, cursor, most = self.client.session, token_bytes(16), 2
         try:
             while True:
                 is_crowded = self._reading_ahead.locked()
                 async with nullcontext() if is_crowded else self._reading_ahead:
                     count = 1 if is_crowded else most
-                    steps = await self._steps(cursor, wanted, count)
+                    steps = await self._steps(session, cursor, wanted, count)
                     is_last = len(steps) < count
                     while steps:
                         wanted = wanted._replace(after=steps[0][-1].key)
@@ -281,8 +281,13 @@ class RemoteNode:
                 yield stored
             self._mark_stale()
 
-    async def _steps(self, cursor: bytes, wanted: Scan, count: int) -> list[list[Entry]]:
+    async def _steps(
+        self, session: object, cursor: bytes, wanted: Scan, count: int
+    ) -> list[list[Entry]]:
         async with self._turns:
+            if self.client.session is not session:
+                # A new worker may be missing keys, and callers check for that only at the start.
+                raise Unavailable("the worker was lost")
             found = await self._call_if_connected(Worker.steps, cursor, wanted, count)
         steps, self.client.partial = found
         return steps

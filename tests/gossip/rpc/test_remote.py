@@ -19,7 +19,7 @@ from gossip.rpc import client as upstream
 from gossip.rpc import protocol
 from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.protocol import Worker
-from gossip.rpc.server import local_address
+from gossip.rpc.server import RpcServer, local_address, serve_locally
 from gossip.rpc.snapshot import parse, take
 from gossip.runtime.interfaces import STEP
 from gossip.runtime.scans import Scan
@@ -28,6 +28,7 @@ from gossip.runtime.timers import instant
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
 from tests.gossip.rpc.fake_worker import STORED, World, alias, world
+from tests.support.fakes.fake_hub import Listening
 from tests.support.fakes.fake_node import FakeNode
 from tests.support.waiting import DEADLINE, until
 
@@ -134,6 +135,22 @@ async def test_listing_continues_from_database_if_worker_is_lost_midway(
     else:
         await world.stop()
     assert [each.key async for step in listing for each in step] == ["k0500", "k0501", "x"]
+
+
+async def test_paused_listing_does_not_continue_on_new_worker(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def first_keys(prefix: str, after: str, *, live: bool) -> AsyncIterator[list[Entry]]:
+        yield STORED[:1]
+        yield STORED[1:STEP]
+
+    monkeypatch.setattr(world.node, "entries", first_keys)
+    listing = world.remote.scan(Scan())
+    assert await anext(listing) + await anext(listing) == STORED[:STEP]
+    await world.stop()
+    async with serve_locally(RpcServer(Listening(), FakeNode()), world.path):
+        await world.remote.client.wait_connected(DEADLINE)
+        assert [each.key async for step in listing for each in step] == ["k0500", "k0501", "x"]
 
 
 async def test_health_of_unready_worker_lists_problem_once(world: World) -> None:

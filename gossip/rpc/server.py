@@ -41,6 +41,8 @@ STOP_TIMEOUT: Final = 0.5
 """Seconds that a stopping server waits for its pending responses to be sent."""
 MAX_CURSORS: Final = 1_000
 """How many unfinished listings the server remembers. Each refers to one chunk of entries."""
+CURSOR_TIME: Final = 10.0
+"""Seconds after which the server forgets an idle listing, because callers abandon them silently."""
 SOCKET: Final = "node.sock"
 """The name of the Unix socket in the data directory. Only its owner may connect."""
 
@@ -149,7 +151,7 @@ class RpcServer:
             "changes": self._changes,
             "messages": self._messages,
         }
-        self._cursors: dict[bytes, AsyncIterator[list[Entry]]] = {}
+        self._cursors: dict[bytes, tuple[AsyncIterator[list[Entry]], asyncio.TimerHandle]] = {}
         """The unfinished listings, starting with the one that has been idle the longest."""
         self._connected = 0
         self.standbys = 0
@@ -300,15 +302,23 @@ class RpcServer:
     async def _steps(
         self, cursor: bytes, wanted: Scan, count: int
     ) -> tuple[list[list[Entry]], bool]:
-        steps = self._cursors.pop(cursor, None) or self._node.scan(wanted)
+        steps = self._take_cursor(cursor) or self._node.scan(wanted)
         found: list[list[Entry]] = []
         while len(found) < count and (step := await anext(steps, None)):
             found.append(step)
         if len(found) == count:
-            self._cursors[cursor] = steps
+            expiry = asyncio.get_running_loop().call_later(CURSOR_TIME, self._take_cursor, cursor)
+            self._cursors[cursor] = steps, expiry
             if len(self._cursors) > MAX_CURSORS:
-                del self._cursors[next(iter(self._cursors))]
+                self._take_cursor(next(iter(self._cursors)))
         return found, self._node.partial
+
+    def _take_cursor(self, cursor: bytes) -> AsyncIterator[list[Entry]] | None:
+        if cursor not in self._cursors:
+            return None
+        steps, expiry = self._cursors.pop(cursor)
+        expiry.cancel()
+        return steps
 
     def _extend_counters(self) -> None:
         if self._counters is not None:

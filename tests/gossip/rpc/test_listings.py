@@ -6,11 +6,12 @@ from pathlib import Path
 import pytest
 
 from gossip.core.events import KeyWrite
+from gossip.core.replica.entries import Entry
 from gossip.rpc.remote import LISTINGS_AT_ONCE
 from gossip.runtime.interfaces import STEP
 from gossip.runtime.scans import Scan
 from tests.support.fakes.node_interfaces import same_machine, socket_path
-from tests.support.waiting import DEADLINE
+from tests.support.waiting import DEADLINE, until
 
 __all__ = ["socket_path"]
 
@@ -42,6 +43,23 @@ async def test_listing_resumes_after_worker_forgets_cursor(socket_path: str, mon
         entries = first + [entry async for step in listing for entry in step]
         assert [entry.key for entry in entries] == KEYS
         assert [entry.value for entry in entries] == [1] * STEP + [2] * STEP
+
+
+async def test_worker_releases_abandoned_listing(socket_path: str, monkeypatch) -> None:
+    released = asyncio.Event()
+
+    async def endless(*_):
+        try:
+            while True:
+                yield [Entry("k", 1, b"1")]
+        finally:
+            released.set()
+
+    monkeypatch.setattr("gossip.rpc.server.CURSOR_TIME", 0.01)
+    monkeypatch.setattr("gossip.runtime.in_process.InProcessNode.scan", endless)
+    async with same_machine(socket_path) as made:
+        await anext(made.interface.scan(Scan()))
+        await until(released.is_set)
 
 
 async def test_worker_sends_no_more_than_limit(socket_path: str) -> None:

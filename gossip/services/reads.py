@@ -431,7 +431,9 @@ async def _filtered(
             return
     if wanted.limit and received >= wanted.limit:
         # The node may have stopped early, because it counted keys that have expired since.
-        async for found in _steps(node, wanted._replace(after=step[-1].key, limit=left)):
+        # Don't give it a limit again, because any number of such keys may follow.
+        rest = _steps(node, wanted._replace(after=step[-1].key, limit=None))
+        async for found in _filtered(node, rest, wanted._replace(limit=left)):
             yield found
 
 

@@ -112,3 +112,10 @@ async def test_scoped_listing_is_from_one_moment_across_prefixes(node):
     assert [(entry.key, entry.value) for entry in entries] == [
         (key, 1) for key in keys if not key.startswith("b/")
     ]
+
+
+async def test_page_passes_many_keys_that_only_caller_sees_as_expired(node, monkeypatch):
+    await store((f"a{number:04}" for number in range(2_000)), ttl=60)
+    await store(["b", "c"])
+    advance_callers_clock(monkeypatch, 2)
+    assert [entry.key async for entry in services.aentries(limit=1)] == ["b"]

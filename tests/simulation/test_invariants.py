@@ -99,11 +99,11 @@ EXPIRED = Entry("key", 1, b"1", expires_at=5)
 
 
 def report_not_found(
-    *stored: Entry, before: Entry | None = None, conditional: bool = False, warned: bool = False
+    *stored: Entry, before: Entry | None = None, conditional: bool = False
 ) -> Ledger:
     ledger, disk = Ledger(), disk_with(*stored)
     request = ledger.ask("a", Request("key", None, before, conditional))
-    ledger.answer("a", Reply(request), disk.entries.get, disk, warned=warned)
+    ledger.answer("a", Reply(request), disk.entries.get, disk)
     return ledger
 
 
@@ -119,11 +119,8 @@ def test_write_checker_requires_new_tombstone_for_delete_of_missing_key(
         report_not_found(*stored, before=next(iter(stored), None))
 
 
-@pytest.mark.parametrize("reason", ["conditional", "warned"])
-def test_write_checker_needs_no_tombstone_for_conditional_delete_or_after_quota_warning(
-    reason: str,
-) -> None:
-    assert report_not_found(**{reason: True}).acknowledged == {}
+def test_write_checker_needs_no_tombstone_for_conditional_delete() -> None:
+    assert report_not_found(conditional=True).acknowledged == {}
 
 
 def test_write_checker_lists_acknowledged_writes_that_a_node_is_missing() -> None:

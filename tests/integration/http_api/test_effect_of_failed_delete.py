@@ -1,7 +1,5 @@
 """Compares the `effect` of a failed delete with what a real node has stored."""
 
-import json
-
 from tests.support.nodes.node_process import NodeProcess
 
 FOREIGN = f"@0x{'1' * 64}/status"
@@ -27,8 +25,8 @@ def test_delete_of_missing_key_reports_whether_tombstone_was_stored(node: NodePr
     assert delete(FOREIGN) == ("none", False)
 
     # Use up the share of the quota that the tombstones of missing keys may have.
-    writes = [{"key": f"{number:0500}", "delete": True} for number in range(1_000)]
-    filled = client.request("POST", "/gossip/batch", json.dumps({"writes": writes}).encode())
-    assert filled.status == 200
-    assert delete("x" * 512) == ("none", False)
+    for number in range(1_000):
+        if (refused := client.delete(key := f"{number:0500}")).status != 404:
+            break
+    assert (refused.status, refused.effect, key in client.state()) == (507, "none", False)
     assert delete("new") == ("applied", True)

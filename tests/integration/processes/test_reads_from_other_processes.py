@@ -343,7 +343,7 @@ def test_reading_missing_key_raises_and_is_not_cached_until_node_has_synced(
             node.start()
             # Connect first, because a read from the database raises the same error.
             eventually(lambda: reader("connect()") is True)
-            eventually(lambda: "(provisional)" in str(reader("value('k')")))
+            eventually(lambda: "first node needs no" in str(reader("value('k')")))
             assert reader("kept('k'), interface.stale") == [False, "provisional"]
             peer.resume()
             eventually(

@@ -87,7 +87,7 @@ def test_takeover_by_previously_frozen_standby_does_not_restore_removed_tags(
     second = processes.standby("second")
     processes.shell("services.tag('removed', '1'), services.tag('other', '1')")
     second.pause()
-    assert processes.shell("services.untag('other'), services.untag('removed')") == [None, None]
+    assert processes.shell("services.untag('other'), services.untag('removed')") == [True, True]
     processes.first.kill()
     second.resume()
     assert processes.tags_at(second) == {}

@@ -73,7 +73,9 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
 
 
 def test_peer_with_client_certificate_joins_through_nginx(site: Site) -> None:
-    with site.peer("member", GOSSIP_CLIENT_CERT_FILE=str(site.files / "node1.pem")) as peer:
+    certificate = str(site.files / "node1.pem")
+    # By default, a node without a cluster key wouldn't join a proxy that runs as another user.
+    with site.peer("member", GOSSIP_CLIENT_CERT_FILE=certificate, GOSSIP_ADMISSION="off") as peer:
         eventually(lambda: site.node.client.statuses().get(peer.client.node_id()) == "active")
         site.node.client.set("written", "behind nginx")
         eventually(lambda: peer.client.data() == {"written": "behind nginx"})

@@ -41,7 +41,7 @@ def tag_filters(tag: Any) -> list[str]:
 
 def json_number[T](name: str, given: T) -> T:
     """Return an optional number for a request body, or raise `BadRequest` for another type."""
-    if not isinstance(given, int | float | None):
+    if given is not None and not isinstance(given, (int, float)):
         version = "an integer, such as entry.version"
         raise _wrong_type(name, version if name == "if_version" else "an int or a float", given)
     return given

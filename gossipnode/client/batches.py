@@ -154,13 +154,14 @@ class PrefixDeletion:
     def __init__(self, prefix: str, copies: Copies | None, *, dry_run: bool = False) -> None:
         self.count = 0
         """The number of keys deleted so far. In a dry run, the number that would be deleted."""
-        self._in_flight: list[Write] = []
+        self._in_flight: list[bytes] = []
         """The deletes that `call` contains. The list is empty if `call` only lists keys."""
         self._has_written = False
         self._unconfirmed: Unconfirmed | None = None
         self._copies = copies
         self._dry_run = dry_run
-        self._listed: list[Write] = []
+        self._listed: list[bytes] = []
+        """The encoded deletes of the keys that were listed, but haven't been deleted yet."""
         self._next_page: Call[KeyPage] | None = page(checked_prefix(prefix))
         self.check = check([json_text(checked_prefix(prefix))])
         """The request that fails unless the token may write every key with the prefix."""
@@ -189,7 +190,7 @@ class PrefixDeletion:
         if self.call is None and self._unconfirmed is not None:
             raise self._unconfirmed
 
-    def take(self, result: KeyPage | Checked | list[Change]) -> None:
+    def take(self, result: KeyPage | Checked | int) -> None:
         """Process the result of `call`, and set `call` to the next request."""
         if isinstance(result, Checked):
             self._is_checked = True
@@ -200,9 +201,9 @@ class PrefixDeletion:
             if self._dry_run:
                 self.count += len(result.entries)
             else:
-                self._listed += [Write(entry.key, delete=True) for entry in result.entries]
+                self._listed += [_write_text(Write(e.key, delete=True)) for e in result.entries]
         else:
-            self._note_deleted(sum(bool(change.version) for change in result))
+            self._note_deleted(result)
         self._plan_next_call()
 
     def _note_deleted(self, count: int) -> None:
@@ -215,7 +216,7 @@ class PrefixDeletion:
             self.call = self.check
         elif self._listed and (self._next_page is None or len(self._listed) >= MAX_KEYS):
             self._in_flight = next(in_batches(self._listed))
-            self.call = batch(self._in_flight, self._copies)
+            self.call = _deletes(self._in_flight, self._copies)
         else:
             self._in_flight, self.call = [], self._next_page
 
@@ -267,6 +268,16 @@ class Export:
         if self._rest or not self._last.startswith(b'{"entries":'):
             error = Unavailable("The export is incomplete, because the response ended early.")
             raise with_hint(error, "Check the node's log, and then run the export again.")
+
+
+def _deletes(texts: Sequence[bytes], copies: Copies | None) -> Call[int]:
+    """Build a batch of encoded deletes. Its result is the number of keys that existed."""
+
+    def read(response: httpx.Response) -> int:
+        results = zip(texts, _fields(response)["results"], strict=True)
+        return sum(bool(payload["version"]) for _, payload in results)
+
+    return Call(read, "POST", "gossip/batch", body=_body(b"writes", texts, copies), copies=copies)
 
 
 def _measure(item: Write | bytes) -> tuple[str | None, int]:

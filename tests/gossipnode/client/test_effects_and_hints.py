@@ -11,7 +11,6 @@ from gossip.utils.http_errors import HINTS, error_json
 from gossipnode.client import (
     AnswerLost,
     BadRequest,
-    Change,
     ClientError,
     ConditionFailed,
     Congested,
@@ -158,7 +157,7 @@ def test_delete_prefix_has_unknown_effect_only_after_deleting_some_keys(connect,
     deletion = batches.PrefixDeletion("partly/", None)
     deletion.take(endpoints.KeyPage((), None, entries=(endpoints.Entry("partly/a", 1, 1),)))
     deletion.take(batches.Checked([], signatures_required=False))
-    deletion.take([Change("partly/a", version=2, deleted=True)])
+    deletion.take(1)
     with pytest.raises(Unreachable) as interrupted, deletion.step():
         raise Unreachable("Down")
     assert (untouched.value.effect, interrupted.value.effect) == ("none", "unknown")

@@ -6,7 +6,7 @@ import ssl
 from collections.abc import Sequence
 from typing import Any, Final
 
-import httpx
+import httpx2
 
 from gossip import __version__
 from gossip.utils.redaction import without_secrets
@@ -27,16 +27,16 @@ _API_PATH: Final = re.compile(
 """Matches a path of the HTTP API at the end of a URL's path."""
 
 
-def clients[C: (httpx.Client, httpx.AsyncClient)](
+def clients[C: (httpx2.Client, httpx2.AsyncClient)](
     kind: type[C], nodes: Sequence[dict[str, Any]]
 ) -> list[C]:
-    """Create an httpx client for each node, from the result of `options()`.
+    """Create an httpx2 client for each node, from the result of `options()`.
 
     Raises `BadRequest` if the proxy settings can't be used.
     """
     try:
         return [kind(**given) for given in nodes]
-    except (ImportError, ValueError, httpx.InvalidURL) as error:
+    except (ImportError, ValueError, httpx2.InvalidURL) as error:
         # Everything except the proxy settings has been validated already. For example, a SOCKS
         # proxy fails here if its optional package isn't installed.
         raise BadRequest(
@@ -48,7 +48,7 @@ def clients[C: (httpx.Client, httpx.AsyncClient)](
 def options(
     url: str | Sequence[str] | None, token: str | None, timeout: float, tls: ssl.SSLContext | None
 ) -> list[dict[str, Any]]:
-    """Return the arguments of an `httpx` client for each node. Raises `BadRequest`."""
+    """Return the arguments of an `httpx2` client for each node. Raises `BadRequest`."""
     bases = _urls(url)
     headers = {"User-Agent": f"gossipnode/{__version__}"}
     if secret := _token(token or os.environ.get(TOKEN) or ""):
@@ -56,8 +56,8 @@ def options(
     shared = {"headers": headers, "timeout": timeout, "verify": tls or _default_tls(bases)}
     # Don't limit the connections. Each `ask` keeps one open while it waits for replies, so many
     # concurrent queries could leave this client no connection on which to reply to them.
-    shared["limits"] = httpx.Limits(max_connections=None, max_keepalive_connections=20)
-    # httpx must not read the proxy variables, because it can't parse address ranges in NO_PROXY.
+    shared["limits"] = httpx2.Limits(max_connections=None, max_keepalive_connections=20)
+    # httpx2 must not read the proxy variables, because it can't parse address ranges in NO_PROXY.
     shared["trust_env"] = False
     return [shared | {"base_url": base, "proxy": proxy_for(base)} for base in bases]
 
@@ -77,7 +77,7 @@ def with_path_advice(message: str, url: str | None) -> str:
     return message
 
 
-def _urls(url: str | Sequence[str] | None) -> list[httpx.URL]:
+def _urls(url: str | Sequence[str] | None) -> list[httpx2.URL]:
     given = os.environ.get(URL, DEFAULT) if url is None else url
     if not given:
         # Don't fall back to the default, or an unset variable could select the wrong cluster.
@@ -103,15 +103,15 @@ def _urls(url: str | Sequence[str] | None) -> list[httpx.URL]:
     return list(dict.fromkeys(_url(part.strip()) for part in parts))
 
 
-def _url(text: str) -> httpx.URL:
+def _url(text: str) -> httpx2.URL:
     # Hide secrets in error messages, because the user may have passed a token as the URL.
     shown = without_secrets(text)
     if re.search(r"\shttps?://", text):
         advice = f"Separate several URLs with commas, as in {DEFAULT},http://localhost:3002."
         raise BadRequest(f"{shown!r} isn't a valid URL. {advice}")
     try:
-        url = httpx.URL(text)
-    except httpx.InvalidURL as error:
+        url = httpx2.URL(text)
+    except httpx2.InvalidURL as error:
         advice = f"Use a URL such as {DEFAULT}."
         raise BadRequest(f"{shown!r} isn't a valid URL ({error}). {advice}") from None
     if url.scheme in {"ws", "wss"}:
@@ -135,10 +135,10 @@ def _token(text: str) -> str:
     return token
 
 
-def _default_tls(urls: Sequence[httpx.URL]) -> ssl.SSLContext:
+def _default_tls(urls: Sequence[httpx2.URL]) -> ssl.SSLContext:
     """Return an SSL context for these URLs.
 
-    For HTTPS, it trusts the system's CAs and `SSL_CERT_FILE` instead of httpx's bundle.
+    For HTTPS, it trusts the system's CAs and `SSL_CERT_FILE`.
     """
     if any(url.scheme == "https" for url in urls):
         return ssl.create_default_context()

@@ -1,4 +1,4 @@
-"""Checks the types of arguments that httpx or `json` would misread, or reject with a vague error.
+"""Checks the types of arguments that httpx2 or `json` would misread, or reject with a vague error.
 
 The node validates the values.
 """
@@ -19,7 +19,7 @@ MAX_TIMEOUT: Final = 2_000_000.0
 def checked_text(name: str, given: Any) -> str:
     """Return the argument as a plain string, or raise `BadRequest` if it isn't a string.
 
-    httpx would call `str()`, which turns a `(str, Enum)` member into its name and `b"a"` into
+    httpx2 would call `str()`, which turns a `(str, Enum)` member into its name and `b"a"` into
     `"b'a'"`. The request would then match the wrong keys.
     """
     # Test the real type, because a lazy object passes `isinstance()` without being a string.

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Final, NamedTuple
 
-import httpx
+import httpx2
 
 from gossipnode.client.arguments import checked_text, json_number
 from gossipnode.client.endpoints import (
@@ -81,7 +81,7 @@ def in_batches[Item: (Write, bytes)](items: Iterable[Item]) -> Iterator[list[Ite
 def batch(writes: Sequence[Write], copies: Copies | None = None) -> Call[list[Change]]:
     """Write and delete keys in one commit."""
 
-    def read(response: httpx.Response) -> list[Change]:
+    def read(response: httpx2.Response) -> list[Change]:
         return [
             Change(
                 write.key,
@@ -107,7 +107,7 @@ def merge(lines: Sequence[bytes], copies: Copies | None = None) -> Call[int]:
     Its result is the number of entries that were newer than the node's own.
     """
 
-    def read(response: httpx.Response) -> int:
+    def read(response: httpx2.Response) -> int:
         newer: int = _fields(response)["newer"]
         return newer
 
@@ -131,7 +131,7 @@ class Checked(NamedTuple):
 def check(keys: Sequence[bytes]) -> Call[Checked]:
     """Build the request that asks whether the client may write these JSON-encoded keys."""
 
-    def read(response: httpx.Response) -> Checked:
+    def read(response: httpx2.Response) -> Checked:
         found = _fields(response)
         return Checked(found["foreign"], found["signaturesRequired"])
 
@@ -234,11 +234,11 @@ class Export:
         self._rest = self._last = b""
 
     def request(self) -> dict[str, Any]:
-        """Return the keyword arguments that httpx needs to build this request."""
+        """Return the keyword arguments that httpx2 needs to build this request."""
         self._rest = b""
         return {"method": "GET", "url": "gossip/export", "params": self._query}
 
-    def check(self, response: httpx.Response) -> None:
+    def check(self, response: httpx2.Response) -> None:
         """Raise `ClientError` if the request failed.
 
         If the status is an error, the caller must have read the body already.
@@ -273,7 +273,7 @@ class Export:
 def _deletes(texts: Sequence[bytes], copies: Copies | None) -> Call[int]:
     """Build a batch of encoded deletes. Its result is the number of keys that existed."""
 
-    def read(response: httpx.Response) -> int:
+    def read(response: httpx2.Response) -> int:
         results = zip(texts, _fields(response)["results"], strict=True)
         return sum(bool(payload["version"]) for _, payload in results)
 
@@ -327,7 +327,7 @@ def _body(name: bytes, items: Sequence[bytes], copies: Copies | None) -> bytes:
     return body
 
 
-def _fields(response: httpx.Response) -> dict[str, Any]:
+def _fields(response: httpx2.Response) -> dict[str, Any]:
     require_route(response, "accept batches")
     if response.status_code == 413 and b'"reason"' not in response.content:
         error = BadRequest("A proxy in front of the node rejected the batch as too large.")

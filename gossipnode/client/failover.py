@@ -19,7 +19,7 @@ from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from typing import Any, Final
 
-import httpx
+import httpx2
 
 from gossipnode.client.endpoints import FIRST
 from gossipnode.client.responses import STALE
@@ -134,7 +134,7 @@ class NodeSelector:
             health.healthy_since = min(health.healthy_since, now)
         health.seen_at, health.next_probe = now, now + PROBE_INTERVAL
 
-    def note_response(self, node: int, response: httpx.Response) -> None:
+    def note_response(self, node: int, response: httpx2.Response) -> None:
         """Record the `Gossip-Stale` header of a usable response."""
         self.note(node, response.headers.get(STALE, ""))
 
@@ -217,19 +217,19 @@ class Probe:
     node: int
 
     def request(self) -> dict[str, Any]:
-        """Return the keyword arguments that httpx needs to build this request."""
+        """Return the keyword arguments that httpx2 needs to build this request."""
         # This request is cheap, and every token permits it. `/readyz` wouldn't work, because it has
         # no `Gossip-Stale` header.
         return {"method": "HEAD", "url": "gossip/events", "timeout": PROBE_TIMEOUT}
 
-    def finish(self, outcome: httpx.Response | Exception) -> None:
+    def finish(self, outcome: httpx2.Response | Exception) -> None:
         """Update the node's recorded health from the probe's response or exception."""
-        if isinstance(outcome, httpx.Response) and outcome.is_success:
+        if isinstance(outcome, httpx2.Response) and outcome.is_success:
             self.nodes.note_response(self.node, outcome)
-        elif isinstance(outcome, httpx.Response) and outcome.status_code == 429:
+        elif isinstance(outcome, httpx2.Response) and outcome.status_code == 429:
             self.nodes.note_failure(self.node, retry_after=parse_retry_after(outcome))
         else:
-            is_silent = isinstance(outcome, httpx.TimeoutException)
+            is_silent = isinstance(outcome, httpx2.TimeoutException)
             self.nodes.note_failure(self.node, is_silent=is_silent)
 
 

@@ -21,7 +21,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-import httpx
+import httpx2
 
 from gossipnode.client import messages
 from gossipnode.client.arguments import checked_text
@@ -79,7 +79,7 @@ class MessageReader[T_co](ABC):
 
     @abstractmethod
     def request(self) -> dict[str, Any]:
-        """Return the keyword arguments that httpx needs to build this request."""
+        """Return the keyword arguments that httpx2 needs to build this request."""
 
     @abstractmethod
     def receive(self, received: bytes) -> Iterator[T_co | None]:
@@ -149,7 +149,7 @@ class Subscriber(MessageReader[Message | Gap]):
             "method": "GET",
             "url": messages.PATH,
             "params": {"prefix": self._prefix} | heartbeat,
-            "timeout": httpx.Timeout(self._attempts.timeout.connect, read=idle_timeout),
+            "timeout": httpx2.Timeout(self._attempts.timeout.connect, read=idle_timeout),
         }
 
     def receive(self, received: bytes) -> Iterator[Message | Gap | None]:
@@ -256,7 +256,7 @@ class Subscriber(MessageReader[Message | Gap]):
             as_sentence(to_client_error(error, is_read=True)),
         )
         self._restart()
-        if isinstance(error, httpx.ReadTimeout):
+        if isinstance(error, httpx2.ReadTimeout):
             self.nodes.avoid(self._node)
         return backoff(1)
 

@@ -1,8 +1,8 @@
 """Chooses the HTTP proxy for the URL of a node from the environment.
 
-httpx can read `HTTP_PROXY` and the related variables too, but it ignores IPv4 ranges in `NO_PROXY`
+httpx2 can read `HTTP_PROXY` and the related variables too, but it ignores IPv4 ranges in `NO_PROXY`
 and raises an error for IPv6 ranges. The client therefore makes the choice itself, once for each
-URL. It accepts the same forms of entry as httpx, as well as ranges.
+URL. It accepts the same forms of entry as httpx2, as well as ranges.
 """
 
 import logging
@@ -12,7 +12,7 @@ from ipaddress import IPv4Network, IPv6Address, IPv6Network, ip_address, ip_netw
 from typing import Final
 from urllib.request import getproxies
 
-import httpx
+import httpx2
 
 from gossip.utils.loopback import is_loopback
 
@@ -23,7 +23,7 @@ _ENTRY: Final = re.compile(
     r"(?:(?P<scheme>[a-z]+)://)?"
     r"(?P<host>(?:\[[^\]]+\]|\d+(?:\.\d+)*)(?:/\d+)?|\*?[\w.-]*)"
     r"(?::(?P<port>\d{1,5})?)?"
-    # Ignore a trailing path, as httpx does. In an entry without a scheme, the path can't start with
+    # Like httpx2, ignore a trailing path. In an entry without a scheme, the path can't start with
     # a digit. That way, a mistyped range such as `10.0.0.0/8x` is reported as invalid.
     r"(?:/(?(scheme)|(?!\d)).*)?"
 )
@@ -32,7 +32,7 @@ _DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 _log = logging.getLogger("gossipnode.client")
 
 
-def proxy_for(url: httpx.URL) -> str | None:
+def proxy_for(url: httpx2.URL) -> str | None:
     """Return the URL of the proxy to use for a node, or None to connect directly.
 
     Loopback addresses never use a proxy. If a proxy applies, this logs a warning for each invalid
@@ -60,23 +60,23 @@ def proxy_for(url: httpx.URL) -> str | None:
     return proxy if "://" in proxy else f"http://{proxy}"
 
 
-def describe_server(request: httpx.Request) -> str:
+def describe_server(request: httpx2.Request) -> str:
     """Return the origin of a request for an error message, and its proxy if it used one."""
     origin = f"{request.url.scheme}://{request.url.netloc.decode()}"
     if proxy := request.extensions.get(PROXY):
         # Show only the host and the port, because the proxy's URL can contain a password.
-        return f"{origin} through the proxy {httpx.URL(proxy).netloc.decode()}"
+        return f"{origin} through the proxy {httpx2.URL(proxy).netloc.decode()}"
     return origin
 
 
-def with_proxy_advice(hint: str, request: httpx.Request) -> str:
+def with_proxy_advice(hint: str, request: httpx2.Request) -> str:
     """Return the hint, extended to say how to bypass the proxy if the request used one."""
     if not request.extensions.get(PROXY):
         return hint
     return f"{hint} To connect without the proxy, add {request.url.host} to NO_PROXY."
 
 
-def _matches(entry: str, url: httpx.URL) -> bool:
+def _matches(entry: str, url: httpx2.URL) -> bool:
     """Return whether an entry of `NO_PROXY` exempts the URL. Raises `ValueError` if invalid."""
     # First try the whole entry as an IP address or range, so that the end of an IPv6 address such
     # as `fd00::5` isn't mistaken for a port.

@@ -6,7 +6,7 @@ import re
 from contextlib import suppress
 from typing import Any, Final, get_args
 
-import httpx
+import httpx2
 
 from gossipnode.client.errors import (
     AnswerLost,
@@ -57,7 +57,7 @@ _ERROR_BY_STATUS: Final[dict[int, type[ClientError]]] = {
 }
 
 
-def fields(response: httpx.Response) -> dict[str, Any]:
+def fields(response: httpx2.Response) -> dict[str, Any]:
     """Return the JSON object of a successful response. Raises `ClientError` for any other."""
     payload = _object(response)
     if response.is_success and payload.get("success") is True:
@@ -76,7 +76,7 @@ def not_caught_up(word: str) -> Unavailable:
     )
 
 
-def require_caught_up(readiness: httpx.Response) -> None:
+def require_caught_up(readiness: httpx2.Response) -> None:
     """Raise `Unavailable` unless this response of `/readyz` shows that the node has caught up."""
     payload = _object(readiness)
     if readiness.status_code == 429:
@@ -89,13 +89,13 @@ def require_caught_up(readiness: httpx.Response) -> None:
         raise not_caught_up("behind")
 
 
-def log_warnings(response: httpx.Response) -> None:
+def log_warnings(response: httpx2.Response) -> None:
     """Log the warnings about changed values that a node of 0.13.0 sends."""
     warnings = _object(response).get("warnings") if b'"warnings"' in response.content else None
     _log_each(warnings)
 
 
-def log_query_warnings(response: httpx.Response) -> None:
+def log_query_warnings(response: httpx2.Response) -> None:
     """Log the warnings about a query, which a node of 0.13.0 sends in a header."""
     with suppress(ValueError):
         _log_each(json.loads(response.headers.get("Gossip-Warnings", "[]")))
@@ -110,7 +110,7 @@ def _log_each(warnings: object) -> None:
                 _log.warning("%s", message)
 
 
-def require_route(response: httpx.Response, ability: str) -> None:
+def require_route(response: httpx2.Response, ability: str) -> None:
     """Raise `Unsupported` if the response says that the node does not have this path."""
     if response.status_code not in {404, 405}:
         return
@@ -130,32 +130,32 @@ def require_route(response: httpx.Response, ability: str) -> None:
         raise with_hint(error, with_proxy_advice(hint, response.request))
 
 
-def unexpected(request: httpx.Request, problem: str) -> UnexpectedAnswer:
+def unexpected(request: httpx2.Request, problem: str) -> UnexpectedAnswer:
     """Return the error for a response that a node wouldn't send. `problem` says what is wrong."""
     error = UnexpectedAnswer(f"The response from {describe_server(request)} {problem}.")
     return with_hint(error, with_proxy_advice(CHECK_URL, request))
 
 
-def describe_doubt(request: httpx.Request) -> str:
+def describe_doubt(request: httpx2.Request) -> str:
     """Return a clause that says what may have happened if the response to this request is lost."""
     return (
         "the message may have been sent" if _is_message(request) else "the write may have happened"
     )
 
 
-def lost_response_hint(request: httpx.Request) -> str:
+def lost_response_hint(request: httpx2.Request) -> str:
     """Return what to do if it is unknown whether the node accepted this write or message."""
     if _is_message(request):
         return "If you send it again, listeners may receive it twice."
     return "Check whether the change was made before you retry, for example by reading the key."
 
 
-def _is_message(request: httpx.Request) -> bool:
+def _is_message(request: httpx2.Request) -> bool:
     path, _, _ = request.url.raw_path.partition(b"?")
     return path.endswith(b"/gossip/messages")
 
 
-def _object(response: httpx.Response) -> dict[str, Any]:
+def _object(response: httpx2.Response) -> dict[str, Any]:
     """Return the JSON object in the body; an empty one if there is none."""
     try:
         payload = json.loads(response.content)
@@ -178,12 +178,12 @@ def _may_still_happen(message: str) -> bool:
     return "may still happen" in _QUOTED.sub("", message)
 
 
-def _is_unconfirmed(response: httpx.Response, payload: dict[str, Any]) -> bool:
+def _is_unconfirmed(response: httpx2.Response, payload: dict[str, Any]) -> bool:
     # The `copies` field distinguishes a node's 504 (too few confirmations) from a proxy's timeout.
     return response.status_code == 504 and type(payload.get("copies")) is int
 
 
-def _is_outcome_unknown(response: httpx.Response, payload: dict[str, Any]) -> bool:
+def _is_outcome_unknown(response: httpx2.Response, payload: dict[str, Any]) -> bool:
     """Return whether a write or message may have been accepted, although the response is an error.
 
     An unconfirmed write is known to be stored, even if a proxy had to send it twice.
@@ -203,7 +203,7 @@ def _is_outcome_unknown(response: httpx.Response, payload: dict[str, Any]) -> bo
     return response.is_server_error and not (status in {503, 507} and message)
 
 
-def _error(response: httpx.Response, payload: dict[str, Any]) -> ClientError:
+def _error(response: httpx2.Response, payload: dict[str, Any]) -> ClientError:
     """Return the exception for an error response, with the response's fields as its attributes."""
     reason, hint = _reason(payload), payload.get("hint")
     error: ClientError
@@ -228,13 +228,13 @@ def _error(response: httpx.Response, payload: dict[str, Any]) -> ClientError:
     return with_hint(error, hint) if isinstance(hint, str) and error.hint is None else error
 
 
-def _is_gateway_error(response: httpx.Response, payload: dict[str, Any]) -> bool:
+def _is_gateway_error(response: httpx2.Response, payload: dict[str, Any]) -> bool:
     """Return whether a 5xx response comes from a gateway, which may have forwarded the request."""
     return response.is_server_error and payload.get("success") is not False
 
 
 def _known_error(
-    response: httpx.Response, payload: dict[str, Any], reason: str | None
+    response: httpx2.Response, payload: dict[str, Any], reason: str | None
 ) -> ClientError:
     """Choose the exception for an error whose outcome isn't in doubt."""
     status, message = response.status_code, str(payload.get("message", ""))
@@ -252,7 +252,7 @@ def _known_error(
     return _error_by_status(response, payload)
 
 
-def _error_by_status(response: httpx.Response, payload: dict[str, Any]) -> ClientError:
+def _error_by_status(response: httpx2.Response, payload: dict[str, Any]) -> ClientError:
     status, message = response.status_code, str(payload.get("message", ""))
     if status == 507 and message:
         return StateFull(message)
@@ -268,7 +268,7 @@ def _error_by_status(response: httpx.Response, payload: dict[str, Any]) -> Clien
     return with_hint(kind(_status_line(response)), with_proxy_advice(hint, response.request))
 
 
-def _not_from_node(response: httpx.Response, payload: dict[str, Any]) -> UnexpectedAnswer:
+def _not_from_node(response: httpx2.Response, payload: dict[str, Any]) -> UnexpectedAnswer:
     """Return the error for a response that a node doesn't send if the client's URL is correct."""
     server, message = describe_server(response.request), payload.get("message")
     if response.has_redirect_location:
@@ -291,7 +291,7 @@ def _not_from_node(response: httpx.Response, payload: dict[str, Any]) -> Unexpec
     return with_hint(UnexpectedAnswer(text), with_proxy_advice(hint, response.request))
 
 
-def _throttled(response: httpx.Response, *, is_overloaded: bool) -> Unavailable:
+def _throttled(response: httpx2.Response, *, is_overloaded: bool) -> Unavailable:
     """Return the error for a 429 response, after which nothing was written or sent.
 
     A node is overloaded if its message queue is full, or too many large requests are waiting. Any
@@ -310,7 +310,7 @@ def _throttled(response: httpx.Response, *, is_overloaded: bool) -> Unavailable:
     return with_hint(error, "Retry later, and send fewer requests per second.")
 
 
-def _with_doubt(response: httpx.Response, message: str) -> str:
+def _with_doubt(response: httpx2.Response, message: str) -> str:
     """Return the message of an error, extended if it doesn't say that the outcome is unknown."""
     if _may_still_happen(message):
         return message
@@ -318,9 +318,9 @@ def _with_doubt(response: httpx.Response, message: str) -> str:
     return f"{cause} Despite this error, {describe_doubt(response.request)}."
 
 
-def _status_line(response: httpx.Response) -> str:
+def _status_line(response: httpx2.Response) -> str:
     return f"The server at {describe_server(response.request)} responded with {_status(response)}."
 
 
-def _status(response: httpx.Response) -> str:
+def _status(response: httpx2.Response) -> str:
     return f"HTTP {response.status_code} {response.reason_phrase}".rstrip()

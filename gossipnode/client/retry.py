@@ -21,7 +21,7 @@ import random
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final, Self
 
-import httpx
+import httpx2
 
 from gossipnode.client.arguments import as_float
 from gossipnode.client.endpoints import Call
@@ -64,7 +64,7 @@ quickly when its node is down.
 """
 MAX_CONCURRENT: Final = 32
 """The maximum number of concurrent requests of an `AsyncClient` in one event loop, apart from
-streams and health checks. With many more, httpx's connection pool becomes very slow.
+streams and health checks. With many more, httpx2's connection pool becomes very slow.
 """
 FIRST_DELAY: Final = 0.1
 """The longest backoff before the first retry, in seconds. It doubles for each further retry, up to
@@ -77,7 +77,7 @@ rate limit's `Retry-After` header can make a delay longer.
 STARTUP_DELAY: Final = 0.5
 """The seconds to pause before trying all URLs again, while waiting for a node to start."""
 
-FAILURES: Final = (ClientError, httpx.HTTPError, httpx.InvalidURL, UnicodeEncodeError)
+FAILURES: Final = (ClientError, httpx2.HTTPError, httpx2.InvalidURL, UnicodeEncodeError)
 """The exceptions that a request can raise. The last two mean that the key can't be put in a URL."""
 
 _log = logging.getLogger("gossipnode.client")
@@ -182,19 +182,19 @@ class Attempts:
         return self._node
 
     @property
-    def timeout(self) -> httpx.Timeout:
+    def timeout(self) -> httpx2.Timeout:
         """The timeouts for this attempt.
 
         During the first pass over the nodes, they are short so that the call fails over quickly.
         The last node of that pass gets the full timeout, and so do all retries.
         """
         if self._rounds > 0 or len(self._errors) == self._count - 1:
-            return httpx.Timeout(self._timeout, read=self._read_timeout)
+            return httpx2.Timeout(self._timeout, read=self._read_timeout)
         short = min(self._timeout, FAILOVER_TIMEOUT)
         # Give a write the full read timeout. It can't fail over after a timeout, because the node
         # may have stored it, so giving up early would only lose the response.
         read = short if self._is_read else self._read_timeout
-        return httpx.Timeout(self._timeout, connect=short, read=read)
+        return httpx2.Timeout(self._timeout, connect=short, read=read)
 
     def retry_delay(self, error: Exception) -> float:
         """Return the seconds to wait before the next attempt, given one of the `FAILURES`.

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from typing import Final
 
-import httpx
+import httpx2
 
 from gossipnode.client.errors import ClientError, Unavailable
 
@@ -24,7 +24,7 @@ MAX_WAIT: Final = 60.0
 one wrong header could stop a watch for hours."""
 
 
-def parse_retry_after(response: httpx.Response) -> float:
+def parse_retry_after(response: httpx2.Response) -> float:
     """Return the seconds to wait according to `Retry-After`, which is a number or an HTTP date."""
     value = response.headers.get("Retry-After", "").strip()
     if re.fullmatch(r"[0-9]+(\.[0-9]+)?", value):

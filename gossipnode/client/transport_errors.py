@@ -1,10 +1,10 @@
-"""Converts the exceptions of httpx to the client's own, which give the cause and a hint."""
+"""Converts the exceptions of httpx2 to the client's own, which give the cause and a hint."""
 
 import socket
 import ssl
 from typing import Final
 
-import httpx
+import httpx2
 
 from gossipnode.client.errors import (
     AnswerLost,
@@ -21,7 +21,12 @@ AWAITS_TUNNEL: Final = "gossipnode.awaits_tunnel"
 """The name of a request extension. It is true if the client has sent a `CONNECT` request to a
 proxy, but hasn't yet sent the request itself through the tunnel.
 """
-_NEVER_SENT: Final = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError)
+_NEVER_SENT: Final = (
+    httpx2.ConnectError,
+    httpx2.ConnectTimeout,
+    httpx2.PoolTimeout,
+    httpx2.ProxyError,
+)
 
 
 def to_client_error(error: Exception, *, is_read: bool) -> ClientError:
@@ -40,15 +45,15 @@ def to_client_error(error: Exception, *, is_read: bool) -> ClientError:
 
 
 def _translate(error: Exception, *, is_read: bool) -> ClientError:
-    if not isinstance(error, httpx.HTTPError) or isinstance(
-        error, httpx.LocalProtocolError | httpx.UnsupportedProtocol
+    if not isinstance(error, httpx2.HTTPError) or isinstance(
+        error, httpx2.LocalProtocolError | httpx2.UnsupportedProtocol
     ):
         return BadRequest(
             f"The request can't be sent ({_cause(error)}). Check the URL, the token and the"
             " arguments for invalid characters or excessive length."
         )
     request, cause = error.request, _cause(error)
-    if not isinstance(error, httpx.TransportError):
+    if not isinstance(error, httpx2.TransportError):
         return unexpected(request, f"can't be read ({cause})")
     server = describe_server(request)
     failure: ClientError
@@ -65,7 +70,7 @@ def _translate(error: Exception, *, is_read: bool) -> ClientError:
     return with_hint(failure, with_proxy_advice(hint, request))
 
 
-def _connection_hint(error: httpx.TransportError) -> str:
+def _connection_hint(error: httpx2.TransportError) -> str:
     match _os_error(error):
         case ssl.SSLCertVerificationError():
             return (
@@ -80,8 +85,8 @@ def _connection_hint(error: httpx.TransportError) -> str:
             return "Check that the node is running, and that the URL has its host and port."
 
 
-def _silence_hint(error: httpx.TransportError) -> str:
-    if isinstance(error, httpx.TimeoutException):
+def _silence_hint(error: httpx2.TransportError) -> str:
+    if isinstance(error, httpx2.TimeoutException):
         return "The node may be frozen or overloaded, so check its process and its log."
     if error.request.url.scheme == "http":
         return "Check the node's log. If the node uses TLS, start its URL with https://."
@@ -92,7 +97,7 @@ def _cause(error: BaseException) -> str:
     """Return the message of the underlying `OSError` if there is one, or else the error's own."""
     inner = _os_error(error)
     # The timeouts of the async client have no message.
-    fallback = "timed out" if isinstance(error, httpx.TimeoutException) else type(error).__name__
+    fallback = "timed out" if isinstance(error, httpx2.TimeoutException) else type(error).__name__
     return ((inner and inner.strerror) or str(error) or fallback).rstrip(".")
 
 

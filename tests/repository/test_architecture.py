@@ -60,7 +60,7 @@ MAY_IMPORT: dict[str, set[str]] = {
 """Maps each layer (a top-level module or package of `gossip`) to the layers that it may import."""
 
 OF_THE_NODE: dict[str, set[str]] = {
-    "client": {"gossip.__version__", "gossip.utils.loopback", "gossip.utils.redaction", "httpx"},
+    "client": {"gossip.__version__", "gossip.utils.loopback", "gossip.utils.redaction", "httpx2"},
     "cli": {
         *("gossip.__version__", "gossip.utils.escaping", "gossip.management.running"),
         "gossip.utils.prefixes",
@@ -229,7 +229,7 @@ def test_only_client_identity_module_reads_client_address() -> None:
 def test_import_checkers_detect_violations_without_false_positives() -> None:
     late = ast.parse("import gossip.core\ndef late():\n    from gossip.stores import journal")
     assert upward(late, "api") == ["gossip.stores.journal"]
-    assert foreign(ast.parse("import django, httpx, json"), "client") == ["django"]
+    assert foreign(ast.parse("import django, httpx2, json"), "client") == ["django"]
     assert set(cycle({"a": {"b"}, "b": {"c"}, "c": {"a"}, "d": {"a"}})) == {"a", "b", "c"}
     source = """
 import random, time

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
-import httpx
+import httpx2
 import pytest
 import pytest_asyncio
 
@@ -122,7 +122,9 @@ def send(node: NodeProcess, **message: object) -> int:
 @contextmanager
 def listening(node: NodeProcess) -> Iterator[Iterator[Any]]:
     """Yield the messages that reach this node from now on."""
-    with httpx.stream("GET", f"{url(node)}/gossip/messages", timeout=20, trust_env=False) as answer:
+    with httpx2.stream(
+        "GET", f"{url(node)}/gossip/messages", timeout=20, trust_env=False
+    ) as answer:
         lines = (line for line in answer.iter_lines() if line.startswith("data:"))
         next(lines)
         events = (json.loads(line.removeprefix("data:")) for line in lines)

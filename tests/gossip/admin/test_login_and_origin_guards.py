@@ -6,7 +6,7 @@ The tests use both a path that the router recognizes as an admin path, and one t
 import asyncio
 import threading
 
-import httpx
+import httpx2
 import pytest
 from django.conf.urls.i18n import i18n_patterns
 from django.contrib import admin
@@ -88,8 +88,8 @@ def web(settings, monkeypatch):
             await asyncio.create_task(application(*arguments))
 
     headers = {"Cookie": f"{settings.CSRF_COOKIE_NAME}={'a' * 32}", "X-CSRFToken": "a" * 32}
-    return httpx.AsyncClient(
-        transport=httpx.ASGITransport(serve),
+    return httpx2.AsyncClient(
+        transport=httpx2.ASGITransport(serve),
         base_url="http://localhost",
         headers=headers,
     )

@@ -1,6 +1,6 @@
 """Tests of which clients may write and read, with and without tokens."""
 
-import httpx
+import httpx2
 import pytest
 from django.test import AsyncClient
 
@@ -16,7 +16,7 @@ TOKENS = frozenset({"first-token", "second-token"})
 REMOTE = "192.0.2.7"
 
 
-async def write(client: httpx.AsyncClient, **headers: str) -> httpx.Response:
+async def write(client: httpx2.AsyncClient, **headers: str) -> httpx2.Response:
     named = {name.replace("_", "-"): value for name, value in headers.items()}
     return await client.post("/gossip/data", json={"key": "k", "value": 1}, headers=named)
 
@@ -31,7 +31,7 @@ async def test_a_client_on_this_machine_may_write_without_a_token(
     assert (await write(configure(address=address))).status_code == 201
 
 
-async def assert_refused(client: httpx.AsyncClient, fake: FakeNode, cause: str) -> None:
+async def assert_refused(client: httpx2.AsyncClient, fake: FakeNode, cause: str) -> None:
     """Check that the client can neither read nor write, and is told the cause and the remedy."""
     for answer in await write(client), await client.get("/gossip/data"):
         assert answer.status_code == 403
@@ -60,7 +60,7 @@ async def test_a_client_without_an_address_may_not_write(fake: FakeNode) -> None
     ],
 )
 async def test_proxy_on_this_machine_is_refused_without_token(
-    client: httpx.AsyncClient, fake: FakeNode, header: str
+    client: httpx2.AsyncClient, fake: FakeNode, header: str
 ) -> None:
     client.headers[header] = "192.0.2.1" if header == "Host" else "127.0.0.1"
     await assert_refused(client, fake, "direct requests to localhost")
@@ -182,7 +182,7 @@ async def test_an_unsupported_method_gets_405_without_a_token(
     ],
 )
 async def test_write_from_foreign_origin_is_refused(
-    client: httpx.AsyncClient, fake: FakeNode, origin: str
+    client: httpx2.AsyncClient, fake: FakeNode, origin: str
 ) -> None:
     answer = await write(client, Origin=origin)
     assert answer.status_code == 403
@@ -232,7 +232,7 @@ READS = (
 
 
 @pytest.fixture
-def closed(configure: Configure, fake: FakeNode) -> httpx.AsyncClient:
+def closed(configure: Configure, fake: FakeNode) -> httpx2.AsyncClient:
     fake.hold(Entry("k", 5, b"1"))
     return configure(api_tokens=TOKENS)
 
@@ -240,7 +240,7 @@ def closed(configure: Configure, fake: FakeNode) -> httpx.AsyncClient:
 @pytest.mark.parametrize("path", [path for path in READS if path != "/gossip/health"])
 @pytest.mark.parametrize("method", ["GET", "HEAD"])
 async def test_local_read_without_token_gets_401_if_node_has_tokens(
-    closed: httpx.AsyncClient, method: str, path: str
+    closed: httpx2.AsyncClient, method: str, path: str
 ) -> None:
     refused = await closed.request(method, path)
     assert refused.status_code == 401
@@ -254,7 +254,7 @@ async def test_local_read_without_token_gets_401_if_node_has_tokens(
 @pytest.mark.parametrize("path", [path for path in READS if path != "/gossip/events"])
 @pytest.mark.parametrize("header", ["Bearer first-token", password("second-token")])
 async def test_a_token_as_bearer_or_as_password_allows_reading(
-    closed: httpx.AsyncClient, path: str, header: str
+    closed: httpx2.AsyncClient, path: str, header: str
 ) -> None:
     answer = await closed.get(path, headers={"Authorization": header})
     assert answer.status_code == (404 if path.endswith("unknown") else 200)
@@ -268,14 +268,14 @@ async def test_a_token_as_bearer_or_as_password_allows_reading(
     ],
 )
 async def test_a_wrong_password_does_not_allow_reading(
-    closed: httpx.AsyncClient, header: str
+    closed: httpx2.AsyncClient, header: str
 ) -> None:
     raw = {b"Authorization": header.encode("latin-1")}
     assert (await closed.get("/gossip/data/k", headers=raw)).status_code == 401  # type: ignore[arg-type]
 
 
 async def test_token_sent_as_basic_auth_password_cannot_write(
-    closed: httpx.AsyncClient, fake: FakeNode
+    closed: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     answer = await closed.put(
         "/gossip/data/k", json=2, headers={"Authorization": password("first-token")}
@@ -287,13 +287,13 @@ async def test_token_sent_as_basic_auth_password_cannot_write(
 
 @pytest.mark.parametrize("path", PROBES)
 async def test_health_probes_of_orchestrators_need_no_token(
-    closed: httpx.AsyncClient, path: str
+    closed: httpx2.AsyncClient, path: str
 ) -> None:
     assert (await closed.get(path)).status_code == 200
 
 
 async def test_plain_http_request_to_websocket_path_gets_426_even_without_token(
-    closed: httpx.AsyncClient,
+    closed: httpx2.AsyncClient,
 ) -> None:
     assert (await closed.get("/ws")).status_code == 426
 
@@ -314,13 +314,13 @@ async def test_a_read_token_reads_and_cannot_write(
 
 async def test_the_refusal_of_a_head_request_has_no_body(configure: Configure) -> None:
     configure(api_tokens=TOKENS, read_access="token")
-    # Call the handler directly, because HTTPX would drop the body of a HEAD response itself.
+    # Call the handler directly, because httpx2 would drop the body of a HEAD response itself.
     refused = await ask(ApiHandler(), scope("HEAD", b"/gossip/data"))
     assert (refused.status, refused.body) == (401, b"")
 
 
 async def test_write_gets_401_if_tokens_become_required_while_body_is_uploading(
-    configure: Configure, client: httpx.AsyncClient
+    configure: Configure, client: httpx2.AsyncClient
 ) -> None:
     async def body():
         yield b'{"key": "k",'

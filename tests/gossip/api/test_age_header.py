@@ -1,6 +1,6 @@
 """Tests that an old status report from the node adds `Age`, and a missing one causes a 503."""
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.api.handler import ApiHandler
@@ -29,7 +29,7 @@ OF_THE_PROCESS = ["/healthz", "/readyz", "/api/schema", "/api/docs"]
 
 @pytest.mark.parametrize("path", [*OF_THE_NODE, *OF_THE_PROCESS])
 async def test_no_age_header_if_node_status_report_is_fresh(
-    client: httpx.AsyncClient, fake: FakeNode, path: str
+    client: httpx2.AsyncClient, fake: FakeNode, path: str
 ) -> None:
     fake.stale_for = 2.0
     assert "Age" not in (await client.get(path)).headers
@@ -37,7 +37,7 @@ async def test_no_age_header_if_node_status_report_is_fresh(
 
 @pytest.mark.parametrize("path", OF_THE_NODE)
 async def test_age_header_reports_staleness_of_response_in_whole_seconds(
-    client: httpx.AsyncClient, fake: FakeNode, path: str
+    client: httpx2.AsyncClient, fake: FakeNode, path: str
 ) -> None:
     fake.stale_for = 7.9
     fake.hold(Entry("k", 5, b"1"))
@@ -46,7 +46,7 @@ async def test_age_header_reports_staleness_of_response_in_whole_seconds(
 
 
 async def test_age_header_is_also_sent_with_404_and_304(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.stale_for = 7.9
     missing = await client.get("/gossip/data/k")
@@ -58,14 +58,14 @@ async def test_age_header_is_also_sent_with_404_and_304(
 
 @pytest.mark.parametrize("path", OF_THE_PROCESS)
 async def test_probes_and_api_docs_have_no_age_header(
-    client: httpx.AsyncClient, fake: FakeNode, path: str
+    client: httpx2.AsyncClient, fake: FakeNode, path: str
 ) -> None:
     fake.stale_for = 7.9
     assert "Age" not in (await client.get(path)).headers
 
 
 async def test_writes_and_error_responses_have_no_age_header(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.stale_for = 7.9
     written = await client.put("/gossip/data/k", json=1)
@@ -78,7 +78,7 @@ async def test_writes_and_error_responses_have_no_age_header(
 
 @pytest.mark.parametrize("path", [*OF_THE_NODE, "/gossip/events"])
 async def test_reads_get_503_while_the_node_is_unavailable(
-    client: httpx.AsyncClient, fake: FakeNode, path: str
+    client: httpx2.AsyncClient, fake: FakeNode, path: str
 ) -> None:
     fake.hold(Entry("k", 5, b"1"))
     fake.unavailable = Unavailable("the view does not answer")
@@ -91,7 +91,7 @@ async def test_reads_get_503_while_the_node_is_unavailable(
 
 @pytest.mark.parametrize("path", OF_THE_PROCESS)
 async def test_probes_and_api_docs_work_while_node_is_unavailable(
-    client: httpx.AsyncClient, fake: FakeNode, path: str
+    client: httpx2.AsyncClient, fake: FakeNode, path: str
 ) -> None:
     fake.unavailable = Unavailable("the view does not answer")
     assert (await client.get(path)).status_code == 200

@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterator
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.api.batches import MAX_BATCH
@@ -18,24 +18,24 @@ FIRST = {"key": "refused/first", "value": 1}
 
 
 @pytest.fixture(scope="module")
-def http(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx.Client]:
+def http(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx2.Client]:
     with (
         NodeProcess(free_port(), tmp_path_factory.mktemp("bulk") / "node") as node,
-        httpx.Client(base_url=f"http://localhost:{node.port}", trust_env=False) as client,
+        httpx2.Client(base_url=f"http://localhost:{node.port}", trust_env=False) as client,
     ):
         yield client
 
 
-def batch(http: httpx.Client, *writes: Any) -> httpx.Response:
+def batch(http: httpx2.Client, *writes: Any) -> httpx2.Response:
     return http.post("/gossip/batch", json={"writes": writes})
 
 
-def data(http: httpx.Client, prefix: str) -> Any:
+def data(http: httpx2.Client, prefix: str) -> Any:
     return http.get("/gossip/data", params={"prefix": prefix}).json()["data"]
 
 
 @pytest.mark.slow
-def test_batch_applies_writes_and_deletes_and_returns_results_in_order(http: httpx.Client) -> None:
+def test_batch_applies_writes_and_deletes_and_returns_results_in_order(http: httpx2.Client) -> None:
     [old] = batch(http, {"key": "order/old", "value": 1}).json()["results"]
     answer = batch(
         http,
@@ -66,7 +66,7 @@ def test_batch_applies_writes_and_deletes_and_returns_results_in_order(http: htt
     ],
 )
 def test_invalid_write_fails_whole_batch_and_error_includes_key(
-    http: httpx.Client, write: dict[str, Any], status: int
+    http: httpx2.Client, write: dict[str, Any], status: int
 ) -> None:
     answer = batch(http, FIRST, write)
     assert (answer.status_code, answer.json()["key"]) == (status, write["key"])
@@ -96,14 +96,14 @@ def test_invalid_write_fails_whole_batch_and_error_includes_key(
     ],
 )
 def test_malformed_batch_body_gets_400_with_explanation(
-    http: httpx.Client, body: bytes, cause: str
+    http: httpx2.Client, body: bytes, cause: str
 ) -> None:
     answer = http.post("/gossip/batch", content=body, headers=JSON)
     assert answer.status_code == 400
     assert cause in answer.json()["message"]
 
 
-def test_batch_dry_run_enforces_key_limit_and_writes_nothing(http: httpx.Client) -> None:
+def test_batch_dry_run_enforces_key_limit_and_writes_nothing(http: httpx2.Client) -> None:
     keys = [f"checked/{number}" for number in range(LIMITS.batch_keys)]
     answer = http.post("/gossip/batch", json={"check": keys})
     assert answer.json() == {"success": True, "foreign": [], "signaturesRequired": False}
@@ -111,13 +111,13 @@ def test_batch_dry_run_enforces_key_limit_and_writes_nothing(http: httpx.Client)
     assert data(http, "checked/") == {}
 
 
-def test_batch_rejects_ttl_parameter_and_if_match_header(http: httpx.Client) -> None:
+def test_batch_rejects_ttl_parameter_and_if_match_header(http: httpx2.Client) -> None:
     body = {"writes": [FIRST]}
     assert http.post("/gossip/batch?ttl=1", json=body).status_code == 400
     assert http.post("/gossip/batch", json=body, headers={"If-Match": "*"}).status_code == 400
 
 
-def test_batch_over_key_or_body_size_limit_gets_413(http: httpx.Client) -> None:
+def test_batch_over_key_or_body_size_limit_gets_413(http: httpx2.Client) -> None:
     writes = [{"key": f"many/{number}", "value": 1} for number in range(LIMITS.batch_keys + 1)]
     assert batch(http, *writes).status_code == 413
     largest = json.dumps({"writes": writes[1:]}).ljust(MAX_BATCH)
@@ -128,7 +128,7 @@ def test_batch_over_key_or_body_size_limit_gets_413(http: httpx.Client) -> None:
     assert http.post("/gossip/data/gossip/batch", content=largest).status_code == 413
 
 
-def test_merged_entries_come_back_in_the_export(http: httpx.Client) -> None:
+def test_merged_entries_come_back_in_the_export(http: httpx2.Client) -> None:
     version = batch(http, {"key": "other", "value": 1}).json()["results"][0]["version"]
     common = {"version": version, "timestamp": version - 1, "origin": "elsewhere"}
     entries = [
@@ -145,12 +145,12 @@ def test_merged_entries_come_back_in_the_export(http: httpx.Client) -> None:
     assert (lines, last) == (entries, {"entries": 2})
 
 
-def test_export_rejects_limit_parameter(http: httpx.Client) -> None:
+def test_export_rejects_limit_parameter(http: httpx2.Client) -> None:
     assert http.get("/gossip/export?limit=1").status_code == 400
 
 
 async def test_export_fails_if_node_has_not_caught_up_or_has_damaged_keys(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.set_overview(damaged=1)
     assert "damaged" in (await client.get("/gossip/export")).json()["message"]

@@ -2,7 +2,7 @@
 
 import gzip
 
-import httpx
+import httpx2
 import pytest
 
 from tests.support.fakes.fake_node import FakeNode
@@ -25,7 +25,7 @@ VALUE = '"é€\\u0000"'.encode()
 )
 @pytest.mark.parametrize("method", ["POST", "PUT"])
 async def test_utf8_body_is_stored_without_byte_order_mark(
-    client: httpx.AsyncClient, fake: FakeNode, encoding: str, declared: str, method: str
+    client: httpx2.AsyncClient, fake: FakeNode, encoding: str, declared: str, method: str
 ) -> None:
     path, text = ("/gossip/data", TEXT) if method == "POST" else ("/gossip/data/k", VALUE.decode())
     headers = {"Content-Type": f"application/json{declared}"}
@@ -49,7 +49,7 @@ async def test_utf8_body_is_stored_without_byte_order_mark(
     ],
 )
 async def test_body_in_another_encoding_is_refused(
-    client: httpx.AsyncClient, fake: FakeNode, value: str, encoding: str, declared: str
+    client: httpx2.AsyncClient, fake: FakeNode, value: str, encoding: str, declared: str
 ) -> None:
     content = f'{{"key": "k", "value": "{value}"}}'.encode(encoding)
     headers = {"Content-Type": f"application/json{declared}"}
@@ -62,7 +62,7 @@ async def test_body_in_another_encoding_is_refused(
 
 @pytest.mark.parametrize("coding", ["gzip", "br", "deflate, gzip"])
 async def test_a_compressed_body_is_refused_with_415(
-    client: httpx.AsyncClient, fake: FakeNode, coding: str
+    client: httpx2.AsyncClient, fake: FakeNode, coding: str
 ) -> None:
     headers = {"Content-Type": "application/json", "Content-Encoding": coding}
     for method, path in (("POST", "/gossip/data"), ("PUT", "/gossip/data/k")):
@@ -74,21 +74,21 @@ async def test_a_compressed_body_is_refused_with_415(
 
 
 async def test_get_and_delete_ignore_content_encoding_header(
-    client: httpx.AsyncClient,
+    client: httpx2.AsyncClient,
 ) -> None:
     headers = {"Content-Encoding": "gzip"}
     assert (await client.get("/gossip/data", headers=headers)).status_code == 200
     assert (await client.delete("/gossip/data/k", headers=headers)).status_code == 404
 
 
-async def test_a_body_with_the_identity_encoding_is_accepted(client: httpx.AsyncClient) -> None:
+async def test_a_body_with_the_identity_encoding_is_accepted(client: httpx2.AsyncClient) -> None:
     headers = {"Content-Encoding": "identity", "Content-Type": "application/json"}
     assert (await client.put("/gossip/data/k", content="1", headers=headers)).status_code == 201
 
 
 @pytest.mark.parametrize("text", [r'"\ud83d"', r'["\\\ud83d\ude00", "\uD83D."]', r'"\ude00\ud83d"'])
 async def test_unpaired_surrogate_is_rejected_with_specific_error(
-    client: httpx.AsyncClient, text: str
+    client: httpx2.AsyncClient, text: str
 ) -> None:
     headers = {"Content-Type": "application/json"}
     body = f'{{"key": "k", "value": {text}}}'
@@ -101,7 +101,7 @@ async def test_unpaired_surrogate_is_rejected_with_specific_error(
 
 
 async def test_text_resembling_unpaired_surrogate_is_accepted(
-    client: httpx.AsyncClient,
+    client: httpx2.AsyncClient,
 ) -> None:
     headers = {"Content-Type": "application/json"}
     text = r'"\\ud83d \ud83d\ude00 \ud7ff \\\\ude00"'

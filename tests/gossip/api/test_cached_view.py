@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
-import httpx
+import httpx2
 import msgspec
 import pytest
 
@@ -62,7 +62,7 @@ def test_cached_view_over_member_limit_is_rejected(plain: Any) -> None:
 
 @pytest.mark.slow
 async def test_corrupt_cached_view_is_rejected_or_renders_without_error(
-    plain: Any, fake: FakeNode, client: httpx.AsyncClient
+    plain: Any, fake: FakeNode, client: httpx2.AsyncClient
 ) -> None:
     for wrong in spoiled(plain):
         try:

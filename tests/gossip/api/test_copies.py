@@ -6,7 +6,7 @@ See also `tests/integration/cluster/test_copies.py`.
 import json
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from gossip import services
@@ -22,7 +22,7 @@ HELD = Entry("k", 1, b"0")
 
 
 @pytest.fixture
-def client(configure: Configure, fake: FakeNode) -> httpx.AsyncClient:
+def client(configure: Configure, fake: FakeNode) -> httpx2.AsyncClient:
     fake.hold(HELD)
     fake.know("0xa")
     client = configure(api_tokens=frozenset({TOKEN}))
@@ -30,7 +30,7 @@ def client(configure: Configure, fake: FakeNode) -> httpx.AsyncClient:
     return client
 
 
-async def write(client: httpx.AsyncClient, kind: str, **copies: Any) -> httpx.Response:
+async def write(client: httpx2.AsyncClient, kind: str, **copies: Any) -> httpx2.Response:
     texts = {name: it if isinstance(it, str) else json.dumps(it) for name, it in copies.items()}
     one = {"key": "k", "value": 1}
     match kind:
@@ -50,7 +50,7 @@ async def write(client: httpx.AsyncClient, kind: str, **copies: Any) -> httpx.Re
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("asked", "stated"), [(1, 1), (3, 3), ("all", 2)])
 async def test_write_response_says_how_many_nodes_stored_the_write(
-    client: httpx.AsyncClient, kind: str, asked: object, stated: int
+    client: httpx2.AsyncClient, kind: str, asked: object, stated: int
 ) -> None:
     answer = await write(client, kind, copies=asked)
     assert (answer.json()["success"], answer.json()["copies"]) == (True, stated)
@@ -58,7 +58,7 @@ async def test_write_response_says_how_many_nodes_stored_the_write(
 
 @pytest.mark.parametrize("kind", KINDS)
 async def test_write_response_omits_replica_count_unless_client_requested_replicas(
-    client: httpx.AsyncClient, kind: str
+    client: httpx2.AsyncClient, kind: str
 ) -> None:
     answer = await write(client, kind)
     assert answer.is_success
@@ -67,7 +67,7 @@ async def test_write_response_omits_replica_count_unless_client_requested_replic
 
 @pytest.mark.parametrize("kind", KINDS)
 async def test_invalid_replica_count_gets_400_and_nothing_is_written(
-    client: httpx.AsyncClient, fake: FakeNode, kind: str
+    client: httpx2.AsyncClient, fake: FakeNode, kind: str
 ) -> None:
     for wrong in (0, -1, 1.5, True, None, "", "most", [2], services.LIMITS.members + 1, 10**30):
         answer = await write(client, kind, copies=wrong)
@@ -88,7 +88,7 @@ async def test_invalid_replica_count_gets_400_and_nothing_is_written(
     ],
 )
 async def test_replica_count_gets_400_on_unsupported_endpoint_or_in_wrong_part_of_request(
-    client: httpx.AsyncClient, method: str, path: str, body: object
+    client: httpx2.AsyncClient, method: str, path: str, body: object
 ) -> None:
     answer = await client.request(method, path, json=body)
     assert answer.status_code == 400
@@ -97,7 +97,7 @@ async def test_replica_count_gets_400_on_unsupported_endpoint_or_in_wrong_part_o
 
 @pytest.mark.parametrize("kind", KINDS)
 async def test_write_gets_503_if_too_few_peers_exist_and_504_if_replication_times_out(
-    client: httpx.AsyncClient, fake: FakeNode, kind: str
+    client: httpx2.AsyncClient, fake: FakeNode, kind: str
 ) -> None:
     fake.refusal = WriteRefused("copies", "too few peers")
     refused = await write(client, kind, copies=3)

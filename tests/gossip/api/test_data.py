@@ -4,7 +4,7 @@ import asyncio
 import threading
 from unittest.mock import ANY
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.api.handler import ApiHandler
@@ -25,7 +25,7 @@ def entry(key: str, value: bytes | None = b"1") -> Entry:
     return Entry(key, NOW, value)
 
 
-async def post(client: httpx.AsyncClient, text: str | bytes) -> httpx.Response:
+async def post(client: httpx2.AsyncClient, text: str | bytes) -> httpx2.Response:
     return await client.post("/gossip/data", content=text, headers=JSON)
 
 
@@ -37,7 +37,7 @@ def nested(depth: int) -> str:
 
 
 async def test_all_data_is_listed_in_the_order_of_keys(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.hold(entry("b", b"null"), entry('a"', b'{"x":[1]}'), entry("gone", None))
     answer = await client.get("/gossip/data")
@@ -46,7 +46,7 @@ async def test_all_data_is_listed_in_the_order_of_keys(
     assert answer.text == '{"success":true,"data":{"a\\"":{"x":[1]},"b":null}}'
 
 
-async def test_listing_of_empty_node_is_empty_object(client: httpx.AsyncClient) -> None:
+async def test_listing_of_empty_node_is_empty_object(client: httpx2.AsyncClient) -> None:
     assert (await client.get("/gossip/data/")).text == '{"success":true,"data":{}}'
 
 
@@ -63,7 +63,7 @@ async def test_listing_of_empty_node_is_empty_object(client: httpx.AsyncClient) 
     ],
 )
 async def test_prefix_after_and_limit_select_a_page_of_the_data(
-    client: httpx.AsyncClient, fake: FakeNode, query: str, keys: list[str]
+    client: httpx2.AsyncClient, fake: FakeNode, query: str, keys: list[str]
 ) -> None:
     fake.hold(*map(entry, ["a", "b1", "b2", "b3", "c"]), entry("b0", None))
     answer = await client.get(f"/gossip/data?{query}")
@@ -71,7 +71,7 @@ async def test_prefix_after_and_limit_select_a_page_of_the_data(
 
 
 async def test_consecutive_pages_contain_every_key_once(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     keys = [f"k{number:05}" for number in range(2 * STEP + 3)]
     fake.hold(*map(entry, keys))
@@ -85,7 +85,7 @@ async def test_consecutive_pages_contain_every_key_once(
 
 @pytest.mark.parametrize("limit", ["0", "-1", "x", "1.5", "", "9" * 19])
 async def test_a_limit_that_is_no_positive_integer_is_refused(
-    client: httpx.AsyncClient, limit: str
+    client: httpx2.AsyncClient, limit: str
 ) -> None:
     answer = await client.get(f"/gossip/data?limit={limit}")
     assert answer.status_code == 400
@@ -127,7 +127,7 @@ async def test_head_request_for_listing_has_no_body(fake: FakeNode) -> None:
 # Writing
 
 
-async def test_write_response_includes_version(client: httpx.AsyncClient, fake: FakeNode) -> None:
+async def test_write_response_includes_version(client: httpx2.AsyncClient, fake: FakeNode) -> None:
     answer = await post(client, '{"key": "k", "value": {"status": "active", "n": 1.0}}')
     assert answer.status_code == 201
     expected = f'{{"success":true,"message":"Data set for key \'k\'","version":{NOW}}}'
@@ -139,7 +139,7 @@ async def test_write_response_includes_version(client: httpx.AsyncClient, fake: 
 
 @pytest.mark.parametrize("value", ["null", "0", "false", '""', "[]", '"\\ud83d\\ude00"'])
 async def test_every_json_value_can_be_written(
-    client: httpx.AsyncClient, fake: FakeNode, value: str
+    client: httpx2.AsyncClient, fake: FakeNode, value: str
 ) -> None:
     assert (await post(client, f'{{"key":"k","value":{value}}}')).status_code == 201
     assert await fake.get("k") is not None
@@ -184,7 +184,7 @@ async def test_every_json_value_can_be_written(
     ],
 )
 async def test_an_invalid_body_is_refused_and_writes_nothing(
-    client: httpx.AsyncClient, fake: FakeNode, text: str | bytes
+    client: httpx2.AsyncClient, fake: FakeNode, text: str | bytes
 ) -> None:
     answer = await post(client, text)
     assert answer.status_code == 400
@@ -194,7 +194,7 @@ async def test_an_invalid_body_is_refused_and_writes_nothing(
 
 @pytest.mark.parametrize(("ttl", "milliseconds"), [("60", 60_000), ("0.25", 250), ("1e-9", 1)])
 async def test_write_with_ttl_returns_expiry_time(
-    client: httpx.AsyncClient, fake: FakeNode, ttl: str, milliseconds: int
+    client: httpx2.AsyncClient, fake: FakeNode, ttl: str, milliseconds: int
 ) -> None:
     answer = await post(client, f'{{"key":"k","value":1,"ttl":{ttl}}}')
     assert answer.status_code == 201
@@ -204,7 +204,7 @@ async def test_write_with_ttl_returns_expiry_time(
 
 
 async def test_an_expired_key_is_neither_listed_nor_found(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.hold(Entry("past", 1, b"1", 1), Entry("future", 1, b"2", 2**53 - 1))
     assert (await client.get("/gossip/data")).json()["data"] == {"future": 2}
@@ -225,7 +225,7 @@ async def test_an_expired_key_is_neither_listed_nor_found(
     ],
 )
 async def test_a_write_with_if_version_needs_the_current_version(
-    client: httpx.AsyncClient, fake: FakeNode, stored: Entry | None, version: int, status: int
+    client: httpx2.AsyncClient, fake: FakeNode, stored: Entry | None, version: int, status: int
 ) -> None:
     if stored is not None:
         fake.hold(stored)
@@ -236,7 +236,7 @@ async def test_a_write_with_if_version_needs_the_current_version(
 
 
 @pytest.mark.parametrize("text", ["-1", "1.5", '"1"', "true", "null", "9007199254740992"])
-async def test_an_invalid_if_version_is_refused(client: httpx.AsyncClient, text: str) -> None:
+async def test_an_invalid_if_version_is_refused(client: httpx2.AsyncClient, text: str) -> None:
     answer = await post(client, f'{{"key":"k","value":2,"ifVersion":{text}}}')
     assert answer.status_code == 400
     assert "ifVersion" in answer.json()["message"]
@@ -263,7 +263,7 @@ async def test_an_invalid_if_version_is_refused(client: httpx.AsyncClient, text:
     ],
 )
 async def test_a_write_obeys_if_match_and_if_none_match(
-    client: httpx.AsyncClient, fake: FakeNode, headers: dict[str, str], status: int
+    client: httpx2.AsyncClient, fake: FakeNode, headers: dict[str, str], status: int
 ) -> None:
     stored = entry("k")
     fake.hold(stored)
@@ -278,7 +278,7 @@ async def test_a_write_obeys_if_match_and_if_none_match(
 
 
 async def test_write_must_satisfy_both_if_version_and_precondition_headers(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     body = {"key": "k", "value": 2, "ifVersion": 0}
     answer = await client.post("/gossip/data", json=body, headers={"If-Match": "*"})
@@ -288,26 +288,26 @@ async def test_write_must_satisfy_both_if_version_and_precondition_headers(
     assert await fake.get("k") is not None
 
 
-async def test_a_key_has_at_most_512_bytes(client: httpx.AsyncClient) -> None:
+async def test_a_key_has_at_most_512_bytes(client: httpx2.AsyncClient) -> None:
     longest = "é" * 256
     assert (await post(client, f'{{"key":"{longest}","value":1}}')).status_code == 201
     assert (await post(client, f'{{"key":"{longest}a","value":1}}')).status_code == 400
 
 
-async def test_a_value_of_more_than_128_kib_gets_413(client: httpx.AsyncClient) -> None:
+async def test_a_value_of_more_than_128_kib_gets_413(client: httpx2.AsyncClient) -> None:
     too_large = '"' + "a" * 131_071 + '"'
     assert (await post(client, f'{{"key":"k","value":{too_large}}}')).status_code == 413
 
 
 async def test_largest_value_with_longest_escaped_key_fits_body_limit(
-    client: httpx.AsyncClient,
+    client: httpx2.AsyncClient,
 ) -> None:
     key = "\\u0061" * 512
     largest = '"' + "a" * 131_070 + '"'
     assert (await post(client, f'{{"key":"{key}","value":{largest}}}')).status_code == 201
 
 
-async def test_body_over_size_limit_gets_413(client: httpx.AsyncClient) -> None:
+async def test_body_over_size_limit_gets_413(client: httpx2.AsyncClient) -> None:
     text = '{"key":"k","value":1}'
     assert (await post(client, text.ljust(MAX_BODY))).status_code == 201
     answer = await post(client, text.ljust(MAX_BODY + 1))
@@ -320,7 +320,7 @@ async def test_body_over_size_limit_gets_413(client: httpx.AsyncClient) -> None:
     ["", "text/plain", "application/x-www-form-urlencoded", "multipart/form-data; boundary=x"],
 )
 async def test_a_body_without_a_json_content_type_is_refused(
-    client: httpx.AsyncClient, fake: FakeNode, content_type: str
+    client: httpx2.AsyncClient, fake: FakeNode, content_type: str
 ) -> None:
     answer = await client.post(
         "/gossip/data", content='{"key":"k","value":1}', headers={"Content-Type": content_type}
@@ -330,7 +330,7 @@ async def test_a_body_without_a_json_content_type_is_refused(
     assert await fake.get("k") is None
 
 
-async def test_parameters_of_the_content_type_do_not_matter(client: httpx.AsyncClient) -> None:
+async def test_parameters_of_the_content_type_do_not_matter(client: httpx2.AsyncClient) -> None:
     answer = await client.post(
         "/gossip/data",
         content='{"key":"k","value":1}',
@@ -340,7 +340,7 @@ async def test_parameters_of_the_content_type_do_not_matter(client: httpx.AsyncC
 
 
 async def test_a_body_without_a_content_length_is_accepted(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     async def chunks() -> object:
         yield b'{"key":"k",'
@@ -352,7 +352,7 @@ async def test_a_body_without_a_content_length_is_accepted(
 
 
 async def test_write_with_unknown_outcome_gets_503_saying_it_may_still_happen(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.refusal = WriteUnanswered("the node is stopping")
     answer = await post(client, '{"key":"k","value":1}')
@@ -364,7 +364,7 @@ async def test_write_with_unknown_outcome_gets_503_saying_it_may_still_happen(
 
 @pytest.mark.parametrize("reason", ["clock", "journal", "overloaded", "stopping"])
 async def test_a_refused_write_gets_503_with_the_reason(
-    client: httpx.AsyncClient, fake: FakeNode, reason: str
+    client: httpx2.AsyncClient, fake: FakeNode, reason: str
 ) -> None:
     fake.refusal = WriteRefused(reason, "what happened")
     answer = await post(client, '{"key":"k","value":1}')
@@ -374,7 +374,7 @@ async def test_a_refused_write_gets_503_with_the_reason(
 
 
 async def test_write_to_key_owned_by_another_node_gets_403(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.refusal = WriteRefused("owner", "it belongs to another node")
     answer = await post(client, '{"key":"@0x1/status","value":1}')
@@ -383,7 +383,7 @@ async def test_write_to_key_owned_by_another_node_gets_403(
 
 
 async def test_thousand_pending_writes_need_no_extra_threads(
-    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
+    client: httpx2.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # Raise the timeout, because the first writes must wait until the last ones have arrived.
     monkeypatch.setattr(dispatch, "TIMEOUT", 2 * DEADLINE)

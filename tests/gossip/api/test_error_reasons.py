@@ -7,7 +7,7 @@ import ast
 import re
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 from django.core.exceptions import BadRequest
 from django.http import Http404, HttpRequest
@@ -103,7 +103,7 @@ def test_openapi_document_lists_every_hint_and_effect() -> None:
     ],
 )
 async def test_hint_gives_remedy_for_common_mistake(
-    client: httpx.AsyncClient, request_line: str, options: dict[str, Any], advice: str
+    client: httpx2.AsyncClient, request_line: str, options: dict[str, Any], advice: str
 ) -> None:
     response = await client.request(*request_line.split(), **options)
     assert advice in response.json()["hint"]
@@ -113,7 +113,7 @@ async def test_hint_gives_remedy_for_common_mistake(
     "request_line", ["PUT /gossip/data/k", "DELETE /gossip/data/k", "PUT /v1/kv/k"]
 )
 async def test_unanswered_write_has_unknown_effect(
-    client: httpx.AsyncClient, fake: FakeNode, request_line: str
+    client: httpx2.AsyncClient, fake: FakeNode, request_line: str
 ) -> None:
     fake.refusal = WriteUnanswered("the worker was lost")
     body = (await client.request(*request_line.split(), json=1)).json()
@@ -121,7 +121,7 @@ async def test_unanswered_write_has_unknown_effect(
 
 
 async def test_delete_of_missing_key_has_unknown_effect_if_worker_is_lost_after_commit(
-    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
+    client: httpx2.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     batch = fake.batch
 
@@ -136,7 +136,7 @@ async def test_delete_of_missing_key_has_unknown_effect_if_worker_is_lost_after_
 
 
 async def test_unconfirmed_recursive_delete_has_applied_effect(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.hold(Entry("a/1", 1, b"1"))
     fake.refusal = WriteUnconfirmed(1)
@@ -144,7 +144,7 @@ async def test_unconfirmed_recursive_delete_has_applied_effect(
 
 
 async def test_recursive_delete_that_fails_halfway_has_unknown_effect(
-    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
+    client: httpx2.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fake.hold(*(Entry(f"a/{number}", 1, b"1") for number in range(STEP + 1)))
     batch = fake.batch
@@ -162,7 +162,7 @@ async def test_recursive_delete_that_fails_halfway_has_unknown_effect(
 
 
 async def test_forget_has_unknown_effect_if_worker_is_lost(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.unavailable = Unavailable("the worker was lost")
     body = (await client.delete("/gossip/peers/other")).json()

@@ -1,6 +1,6 @@
 """`GET /gossip/events`."""
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.api.events import stream
@@ -57,7 +57,7 @@ async def test_events_can_be_filtered_by_type_and_prefix(fake: FakeNode) -> None
 
 
 @pytest.mark.parametrize("types", ["", "hello", "data_set,", "DATA_SET"])
-async def test_an_unknown_event_type_is_refused(client: httpx.AsyncClient, types: str) -> None:
+async def test_an_unknown_event_type_is_refused(client: httpx2.AsyncClient, types: str) -> None:
     answer = await client.get("/gossip/events", params={"types": types})
     assert answer.status_code == 400
     assert "data_set" in answer.json()["message"]
@@ -120,7 +120,7 @@ async def test_a_stream_can_follow_exactly_one_key(fake: FakeNode, query: bytes)
 
 @pytest.mark.parametrize("query", ["key=", "key=" + "k" * 513, "heartbeat=0"])
 async def test_invalid_key_or_heartbeat_option_gets_400(
-    client: httpx.AsyncClient, query: str
+    client: httpx2.AsyncClient, query: str
 ) -> None:
     assert (await client.get(f"/gossip/events?{query}")).status_code == 400
 
@@ -150,7 +150,7 @@ async def test_disconnect_frees_watcher_slot(fake: FakeNode) -> None:
     assert fake.watch_counts.watching == 0
 
 
-async def test_watcher_over_limit_gets_503(client: httpx.AsyncClient, fake: FakeNode) -> None:
+async def test_watcher_over_limit_gets_503(client: httpx2.AsyncClient, fake: FakeNode) -> None:
     watches = [stream(ALL, "", None) for _ in range(WATCHERS)]
     for watch in watches:
         await anext(watch)
@@ -178,7 +178,7 @@ async def test_stopping_node_sends_eventsource_client_retry_delay_instead_of_503
 
 
 async def test_a_head_request_does_not_start_a_watch(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     answer = await client.head("/gossip/events")
     assert answer.status_code == 200
@@ -186,7 +186,7 @@ async def test_a_head_request_does_not_start_a_watch(
     assert not fake.feed.watched
 
 
-async def test_events_cannot_be_posted(client: httpx.AsyncClient) -> None:
+async def test_events_cannot_be_posted(client: httpx2.AsyncClient) -> None:
     answer = await client.post("/gossip/events", json={})
     assert answer.status_code == 405
     assert "POST" not in answer.headers["Allow"]

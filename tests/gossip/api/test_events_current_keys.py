@@ -2,7 +2,7 @@
 
 import random
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.core.effects import Notice, NoticeKind
@@ -133,7 +133,7 @@ async def test_stream_is_resumable_only_after_synced_event(fake: FakeNode) -> No
 
 @pytest.mark.parametrize("word", ["provisional", "behind", "worker"])
 async def test_node_with_incomplete_data_refuses_listing_instead_of_sending_synced(
-    client: httpx.AsyncClient, fake: FakeNode, word: str
+    client: httpx2.AsyncClient, fake: FakeNode, word: str
 ) -> None:
     fill(fake, 2 * STEP)
     follower = following()
@@ -163,7 +163,7 @@ async def test_event_that_ends_initial_listing_says_why_data_may_be_stale(
 
 @pytest.mark.parametrize("query", ["current=true&types=peer_left", "current=", "beats=maybe"])
 async def test_event_stream_rejects_invalid_initial_listing_or_heartbeat_option_with_400(
-    client: httpx.AsyncClient, query: str
+    client: httpx2.AsyncClient, query: str
 ) -> None:
     assert (await client.get(f"/gossip/events?{query}")).status_code == 400
 

@@ -1,6 +1,6 @@
 """Tests that all error responses have the same JSON format."""
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.api.handler import ApiHandler
@@ -31,7 +31,7 @@ OF_THE_NODE = (
 @pytest.mark.parametrize("slash", ["", "/"])
 @pytest.mark.parametrize(("path", "allowed"), PATHS.items())
 async def test_an_unsupported_method_gets_405_and_the_allowed_methods(
-    client: httpx.AsyncClient, path: str, allowed: str, slash: str
+    client: httpx2.AsyncClient, path: str, allowed: str, slash: str
 ) -> None:
     for method in ("POST", "PUT", "PATCH", "DELETE", "TRACE", "BREW"):
         if method in allowed:
@@ -44,7 +44,7 @@ async def test_an_unsupported_method_gets_405_and_the_allowed_methods(
 
 @pytest.mark.parametrize(("path", "allowed"), PATHS.items())
 async def test_an_options_request_gets_the_allowed_methods(
-    client: httpx.AsyncClient, path: str, allowed: str
+    client: httpx2.AsyncClient, path: str, allowed: str
 ) -> None:
     answer = await client.options(path)
     assert (answer.status_code, answer.content) == (204, b"")
@@ -55,7 +55,7 @@ async def test_an_options_request_gets_the_allowed_methods(
 @pytest.mark.parametrize(
     "path", ["/x", "/gossip", "/gossip/", "/gossip/stats//", "/gossip/stats/x", "/GOSSIP/stats"]
 )
-async def test_an_unknown_path_gets_404(client: httpx.AsyncClient, path: str) -> None:
+async def test_an_unknown_path_gets_404(client: httpx2.AsyncClient, path: str) -> None:
     answer = await client.get(path)
     assert answer.status_code == 404
     assert answer.headers["Content-Type"] == "application/json"
@@ -68,7 +68,7 @@ async def test_a_path_with_a_line_break_at_its_end_gets_404(fake: FakeNode) -> N
 
 @pytest.mark.parametrize("accept", ["text/html", "application/xml", "nonsense", "*/*;q=0"])
 async def test_response_is_json_regardless_of_accept_header(
-    client: httpx.AsyncClient, accept: str
+    client: httpx2.AsyncClient, accept: str
 ) -> None:
     answer = await client.get("/gossip/stats", headers={"Accept": accept})
     assert (answer.status_code, answer.headers["Content-Type"]) == (200, "application/json")
@@ -82,14 +82,14 @@ async def test_requests_get_503_if_no_node_runs(configure: Configure, path: str)
     assert answer.json()["message"].startswith("No node ")
 
 
-async def test_a_query_with_too_many_parameters_is_refused(client: httpx.AsyncClient) -> None:
+async def test_a_query_with_too_many_parameters_is_refused(client: httpx2.AsyncClient) -> None:
     answer = await client.get("/gossip/data?" + "a&" * 1_001)
     assert answer.status_code == 400
     assert answer.json()["success"] is False
 
 
 async def test_an_internal_error_reveals_no_details(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.views = None  # type: ignore[assignment]
     answer = await client.get("/gossip/peers")

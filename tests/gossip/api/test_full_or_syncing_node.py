@@ -1,6 +1,6 @@
 """Tests of the responses of a node that is over its quota or hasn't finished its initial sync."""
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.api.schema import document
@@ -11,7 +11,7 @@ from tests.support.fakes.fake_node import FakeNode
 
 @pytest.mark.parametrize(("method", "path"), [("post", ""), ("put", "/{key}")])
 async def test_a_write_beyond_the_quota_gets_507_without_retry_after(
-    client: httpx.AsyncClient, fake: FakeNode, method: str, path: str
+    client: httpx2.AsyncClient, fake: FakeNode, method: str, path: str
 ) -> None:
     fake.refusal = WriteRefused("quota", "the state would exceed GOSSIP_MAX_STATE_BYTES")
     url = f"/gossip/data{path}"
@@ -24,7 +24,7 @@ async def test_a_write_beyond_the_quota_gets_507_without_retry_after(
 
 @pytest.mark.parametrize("reason", ["behind", "damaged"])
 async def test_conditional_write_gets_503_if_local_data_is_outdated_or_corrupt(
-    client: httpx.AsyncClient, fake: FakeNode, reason: str
+    client: httpx2.AsyncClient, fake: FakeNode, reason: str
 ) -> None:
     fake.refusal = WriteRefused(reason, "the condition cannot be judged")
     answer = await client.put("/gossip/data/k?ifVersion=0", json=1)
@@ -44,7 +44,7 @@ async def test_conditional_write_gets_503_if_local_data_is_outdated_or_corrupt(
     ],
 )
 async def test_requests_needing_complete_data_get_503_during_initial_sync(
-    client: httpx.AsyncClient, fake: FakeNode, request_line: str
+    client: httpx2.AsyncClient, fake: FakeNode, request_line: str
 ) -> None:
     fake.hold(Entry("k", 1, b"1"))
     fake.fall_behind()
@@ -54,7 +54,7 @@ async def test_requests_needing_complete_data_get_503_during_initial_sync(
 
 
 async def test_monitoring_works_while_the_node_catches_up(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.fall_behind()
     for path in ("/healthz", "/gossip/health", "/gossip/stats", "/gossip/peers", "/metrics"):

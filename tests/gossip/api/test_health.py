@@ -1,6 +1,6 @@
 """`GET /gossip/health`, `/healthz` and `/readyz`."""
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.core.stats import Stats
@@ -11,7 +11,7 @@ from tests.support.fakes.fake_node import NOW, FakeHandle, FakeNode
 
 
 async def test_health_response_includes_status_peer_counts_and_gossip_statistics(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.know("0xa")
     fake.set_overview(stats=Stats(gossip_rounds=3, messages_sent=4, last_gossip_time=NOW))
@@ -45,7 +45,7 @@ async def test_health_response_includes_status_peer_counts_and_gossip_statistics
     ],
 )
 async def test_health_status_depends_on_member_statuses_and_reported_problems(
-    client: httpx.AsyncClient,
+    client: httpx2.AsyncClient,
     fake: FakeNode,
     members: list[str],
     reasons: tuple[str, ...],
@@ -69,7 +69,7 @@ async def test_health_status_depends_on_member_statuses_and_reported_problems(
     ],
 )
 async def test_health_reports_suspected_members(
-    client: httpx.AsyncClient, fake: FakeNode, members: list[str], status: str, who: str
+    client: httpx2.AsyncClient, fake: FakeNode, members: list[str], status: str, who: str
 ) -> None:
     for number, member in enumerate(members):
         fake.know(f"0x{number}", member)
@@ -79,7 +79,7 @@ async def test_health_reports_suspected_members(
     assert (await client.get("/readyz")).status_code == 200
 
 
-async def test_peer_totals_omit_lost_members(client: httpx.AsyncClient, fake: FakeNode) -> None:
+async def test_peer_totals_omit_lost_members(client: httpx2.AsyncClient, fake: FakeNode) -> None:
     fake.know("0xa")
     for number in range(3):
         fake.know(f"0x{number}", "lost")
@@ -88,7 +88,7 @@ async def test_peer_totals_omit_lost_members(client: httpx.AsyncClient, fake: Fa
     assert (await client.get("/gossip/stats")).json()["stats"]["totalPeers"] == 1
 
 
-async def test_health_has_no_gossip_time_before_the_first_round(client: httpx.AsyncClient) -> None:
+async def test_health_has_no_gossip_time_before_the_first_round(client: httpx2.AsyncClient) -> None:
     health = (await client.get("/gossip/health/")).json()["health"]
     assert health["gossip"]["lastGossipTime"] is None
     assert health["connectivity"] == {"hasActivePeers": False, "isGossiping": False}
@@ -97,7 +97,7 @@ async def test_health_has_no_gossip_time_before_the_first_round(client: httpx.As
 @pytest.mark.parametrize("field", ["hasActivePeers", "isGossiping"])
 @pytest.mark.parametrize(("reason", "expected"), [("worker: none answers", False), ("clock", True)])
 async def test_connectivity_is_false_while_worker_does_not_respond(
-    client: httpx.AsyncClient, fake: FakeNode, field: str, reason: str, expected: bool
+    client: httpx2.AsyncClient, fake: FakeNode, field: str, reason: str, expected: bool
 ) -> None:
     fake.know("0xa")
     fake.set_overview(stats=Stats(last_gossip_time=NOW), reasons=(reason,))
@@ -113,13 +113,13 @@ async def test_liveness_probe_succeeds_without_running_node(
     assert (answer.status_code, answer.text) == (200, '{"success":true,"alive":true,"status":"ok"}')
 
 
-async def test_a_running_node_is_ready(client: httpx.AsyncClient) -> None:
+async def test_a_running_node_is_ready(client: httpx2.AsyncClient) -> None:
     answer = await client.get("/readyz/")
     assert (answer.status_code, answer.text) == (200, '{"success":true,"ready":true}')
 
 
 async def test_a_node_that_is_not_ready_gives_its_reasons(
-    client: httpx.AsyncClient, node: FakeHandle
+    client: httpx2.AsyncClient, node: FakeHandle
 ) -> None:
     node.interface.ready = False
     node.reasons = ("journal", "stopping")
@@ -133,7 +133,7 @@ async def test_a_node_that_is_not_ready_gives_its_reasons(
 
 @pytest.mark.parametrize(("method", "fine"), [("GET", 200), ("HEAD", 200), ("OPTIONS", 204)])
 async def test_readiness_probe_reports_status_for_get_head_and_options(
-    client: httpx.AsyncClient, node: FakeHandle, method: str, fine: int
+    client: httpx2.AsyncClient, node: FakeHandle, method: str, fine: int
 ) -> None:
     assert (await client.request(method, "/readyz")).status_code == fine
     node.interface.ready = False
@@ -141,7 +141,7 @@ async def test_readiness_probe_reports_status_for_get_head_and_options(
 
 
 async def test_a_draining_node_is_not_ready_but_reports_its_health(
-    client: httpx.AsyncClient, node: FakeHandle, monkeypatch: pytest.MonkeyPatch
+    client: httpx2.AsyncClient, node: FakeHandle, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(registry, "_draining", False)
     await registry.drain(0)

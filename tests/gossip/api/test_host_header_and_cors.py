@@ -2,7 +2,7 @@
 
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.api.handler import ApiHandler
@@ -17,7 +17,9 @@ APP = "https://app.example"
 ALLOWED = "Access-Control-Allow-Origin"
 
 
-async def get(client: httpx.AsyncClient, host: str, path: str = "/gossip/stats") -> httpx.Response:
+async def get(
+    client: httpx2.AsyncClient, host: str, path: str = "/gossip/stats"
+) -> httpx2.Response:
     return await client.get(path, headers={"Host": host})
 
 
@@ -59,7 +61,7 @@ async def test_host_header_with_a_configured_host_name_is_accepted(
     ],
 )
 async def test_a_request_to_another_host_name_is_refused(
-    client: httpx.AsyncClient, host: str
+    client: httpx2.AsyncClient, host: str
 ) -> None:
     answer = await get(client, host)
     assert answer.status_code == 400
@@ -82,19 +84,19 @@ async def test_a_request_without_a_host_header_is_accepted(fake: FakeNode) -> No
 
 @pytest.mark.parametrize("path", ["/healthz", "/readyz/", "/gossip/health", "/gossip/health/"])
 async def test_health_endpoints_accept_any_host_header(
-    client: httpx.AsyncClient, path: str
+    client: httpx2.AsyncClient, path: str
 ) -> None:
     assert (await get(client, "node-7.pods.example:3001", path)).status_code == 200
 
 
 async def test_post_to_health_endpoint_with_unknown_host_header_gets_400(
-    client: httpx.AsyncClient,
+    client: httpx2.AsyncClient,
 ) -> None:
     answer = await client.post("/gossip/health", headers={"Host": "node-7.pods.example"})
     assert answer.status_code == 400
 
 
-async def test_cross_origin_reading_is_off_by_default(client: httpx.AsyncClient) -> None:
+async def test_cross_origin_reading_is_off_by_default(client: httpx2.AsyncClient) -> None:
     answer = await client.get("/gossip/stats", headers={"Origin": APP})
     assert answer.status_code == 200
     assert not [name for name in answer.headers if name.startswith("access-control")]
@@ -139,7 +141,7 @@ async def test_a_preflight_request_allows_put_with_a_token(
     assert {"Authorization", "X-Consul-Token"} <= set(allowed)
 
 
-async def refusals(fake: FakeNode, client: httpx.AsyncClient) -> dict[int, httpx.Response]:
+async def refusals(fake: FakeNode, client: httpx2.AsyncClient) -> dict[int, httpx2.Response]:
     """Trigger each kind of error with `Origin: APP`, and return the responses by status code."""
     fake.refusal = WriteRefused("journal", "the disk is full")
     json = {"content": b"1", "headers": {"Origin": APP, "Content-Type": "application/json"}}

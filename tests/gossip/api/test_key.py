@@ -1,6 +1,6 @@
 """`GET`, `PUT` and `DELETE /gossip/data/:key`."""
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.api.handler import ApiHandler
@@ -15,7 +15,7 @@ JSON = {"content-type": "application/json"}
 
 @pytest.mark.parametrize("value", ["0", "false", '""', "null", "[]", '{"status":"active"}'])
 async def test_a_get_returns_the_value_of_the_key(
-    client: httpx.AsyncClient, fake: FakeNode, value: str
+    client: httpx2.AsyncClient, fake: FakeNode, value: str
 ) -> None:
     fake.hold(Entry("k", NOW, value.encode()))
     answer = await client.get("/gossip/data/k")
@@ -23,13 +23,13 @@ async def test_a_get_returns_the_value_of_the_key(
     assert answer.text == f'{{"success":true,"data":{value}}}'
 
 
-async def test_an_unknown_key_gets_404(client: httpx.AsyncClient) -> None:
+async def test_an_unknown_key_gets_404(client: httpx2.AsyncClient) -> None:
     answer = await client.get("/gossip/data/k")
     assert answer.status_code == 404
     assert answer.json() == error_body("Key 'k' not found", "missing-key")
 
 
-async def test_a_deleted_key_gets_404(client: httpx.AsyncClient, fake: FakeNode) -> None:
+async def test_a_deleted_key_gets_404(client: httpx2.AsyncClient, fake: FakeNode) -> None:
     fake.hold(Entry("k", NOW, None))
     assert (await client.get("/gossip/data/k")).status_code == 404
 
@@ -100,7 +100,7 @@ async def test_an_invalid_key_is_refused(fake: FakeNode, method: str, raw: bytes
     ],
 )
 async def test_final_slash_gets_400_naming_both_spellings(
-    client: httpx.AsyncClient, fake: FakeNode, line: str
+    client: httpx2.AsyncClient, fake: FakeNode, line: str
 ) -> None:
     fake.hold(*(entries := [Entry("app", 5, b"1"), Entry("app/", 5, b"2")]))
     method, collection = line.split()
@@ -131,7 +131,7 @@ async def test_a_key_is_decoded_if_the_server_gives_no_raw_path(fake: FakeNode) 
 # ETags and conditional reads
 
 
-async def test_the_etag_has_version_and_hash(client: httpx.AsyncClient, fake: FakeNode) -> None:
+async def test_the_etag_has_version_and_hash(client: httpx2.AsyncClient, fake: FakeNode) -> None:
     entry = Entry("k", 5, b'{"a":1}')
     fake.hold(entry)
     etag = f'"5-{entry.value_hash.hex()[:8]}"'
@@ -147,7 +147,7 @@ async def test_the_etag_has_version_and_hash(client: httpx.AsyncClient, fake: Fa
     ],
 )
 async def test_matching_if_none_match_gets_304(
-    client: httpx.AsyncClient, fake: FakeNode, form: str
+    client: httpx2.AsyncClient, fake: FakeNode, form: str
 ) -> None:
     fake.hold(Entry("k", 5, b"1"))
     etag = (await client.get("/gossip/data/k")).headers["ETag"]
@@ -159,7 +159,7 @@ async def test_matching_if_none_match_gets_304(
 
 @pytest.mark.parametrize("form", ['"4-00000000"', "nonsense", ""])
 async def test_non_matching_if_none_match_gets_200(
-    client: httpx.AsyncClient, fake: FakeNode, form: str
+    client: httpx2.AsyncClient, fake: FakeNode, form: str
 ) -> None:
     fake.hold(Entry("k", 5, b"1"))
     answer = await client.get("/gossip/data/k", headers={"If-None-Match": form})
@@ -177,7 +177,7 @@ async def test_head_has_the_headers_of_get(fake: FakeNode) -> None:
 # Writing
 
 
-async def test_put_stores_request_body_as_value(client: httpx.AsyncClient, fake: FakeNode) -> None:
+async def test_put_stores_request_body_as_value(client: httpx2.AsyncClient, fake: FakeNode) -> None:
     answer = await client.put("/gossip/data/k", content=' { "a" : 1e2 } ', headers=JSON)
     assert answer.status_code == 201
     assert answer.json() == {
@@ -192,7 +192,7 @@ async def test_put_stores_request_body_as_value(client: httpx.AsyncClient, fake:
 
 @pytest.mark.parametrize("text", ["", "{", "NaN", "1 2", '"\\ud800"', "[" * 33 + "]" * 33])
 async def test_a_put_of_an_invalid_value_is_refused(
-    client: httpx.AsyncClient, fake: FakeNode, text: str
+    client: httpx2.AsyncClient, fake: FakeNode, text: str
 ) -> None:
     answer = await client.put("/gossip/data/k", content=text, headers=JSON)
     assert answer.status_code == 400
@@ -200,7 +200,7 @@ async def test_a_put_of_an_invalid_value_is_refused(
 
 
 async def test_a_put_takes_the_largest_value_and_refuses_a_larger_one(
-    client: httpx.AsyncClient,
+    client: httpx2.AsyncClient,
 ) -> None:
     largest = '"' + "a" * 131_070 + '"'
     answer = await client.put("/gossip/data/k", content=largest, headers=JSON)
@@ -209,11 +209,11 @@ async def test_a_put_takes_the_largest_value_and_refuses_a_larger_one(
     assert answer.status_code == 413
 
 
-async def test_a_put_without_a_json_content_type_is_refused(client: httpx.AsyncClient) -> None:
+async def test_a_put_without_a_json_content_type_is_refused(client: httpx2.AsyncClient) -> None:
     assert (await client.put("/gossip/data/k", content="1")).status_code == 415
 
 
-async def test_delete_leaves_a_tombstone(client: httpx.AsyncClient, fake: FakeNode) -> None:
+async def test_delete_leaves_a_tombstone(client: httpx2.AsyncClient, fake: FakeNode) -> None:
     fake.hold(Entry("k", NOW, b"1"))
     answer = await client.delete("/gossip/data/k")
     assert answer.status_code == 200
@@ -228,7 +228,7 @@ async def test_delete_leaves_a_tombstone(client: httpx.AsyncClient, fake: FakeNo
 
 
 async def test_a_delete_of_a_missing_key_gets_404(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.hold(Entry("gone", NOW, None))
     for key in ("never", "gone"):
@@ -239,7 +239,7 @@ async def test_a_delete_of_a_missing_key_gets_404(
 
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 async def test_put_and_delete_obey_if_match(
-    client: httpx.AsyncClient, fake: FakeNode, method: str
+    client: httpx2.AsyncClient, fake: FakeNode, method: str
 ) -> None:
     fake.hold(Entry("k", 5, b"1"))
     headers = {"If-Match": '"5-00000000"', **JSON}

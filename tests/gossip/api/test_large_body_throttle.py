@@ -2,7 +2,7 @@
 
 import asyncio
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.api import throttling
@@ -38,11 +38,11 @@ async def test_request_is_refused_as_overloaded_if_throttled_for_too_long(
     ("field", "item"), [("writes", {}), ("entries", {"version": 1, "timestamp": 1})]
 )
 async def test_large_batch_gets_503_and_writes_nothing_after_throttle_timeout(
-    client: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch, field: str, item: dict[str, int]
+    client: httpx2.AsyncClient, monkeypatch: pytest.MonkeyPatch, field: str, item: dict[str, int]
 ) -> None:
     monkeypatch.setattr(throttling, "THROTTLE_TIMEOUT", 0)
 
-    async def post(key: str) -> httpx.Response:
+    async def post(key: str) -> httpx2.Response:
         large = {"key": key, "value": "x" * throttling.SMALL_BODY_BYTES, **item}
         return await client.post("/gossip/batch", json={field: [large]})
 

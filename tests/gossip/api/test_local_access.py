@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.conf import load
@@ -45,7 +45,7 @@ def test_local_access_mode_blocks_proxied_requests_except_probes(tmp_path: Path)
     settings = {"GOSSIP_HTTP_ACCESS": "local"}
     with (
         NodeProcess(free_port(), tmp_path / "node", settings=settings) as node,
-        httpx.Client(base_url=f"http://127.0.0.1:{node.port}", timeout=30) as client,
+        httpx2.Client(base_url=f"http://127.0.0.1:{node.port}", timeout=30) as client,
     ):
         assert {client.get(path).status_code for path in closed} == {200}
         client.headers["X-Forwarded-For"] = "192.0.2.7"

@@ -4,7 +4,7 @@ import asyncio
 import time
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.core.user_messages import DeliveredMessage, DeliveryGap, Outgoing
@@ -26,7 +26,7 @@ def named(body: bytes) -> list[Any]:
 
 
 async def test_listener_receives_messages_under_topic_prefix_and_is_told_of_lost_messages(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     async with browsing(b"prefix=new", path=PATH.encode()) as listener:
         await client.post(PATH, json={"topic": "other", "value": 0})
@@ -86,7 +86,7 @@ async def test_message_stream_has_heartbeat_events_only_if_client_requests_them(
 
 
 async def test_reply_stream_has_heartbeat_events_only_if_client_requests_them(
-    client: httpx.AsyncClient,
+    client: httpx2.AsyncClient,
 ) -> None:
     urls = f"{PATH}?heartbeat=1", f"{PATH}?heartbeat=1&beats=true"
     responses = await asyncio.gather(*(client.post(url, json=NEWS | {"wait": 2}) for url in urls))
@@ -102,7 +102,7 @@ async def test_a_listener_learns_that_the_node_stops(fake: FakeNode) -> None:
 
 
 async def test_messages_do_not_appear_in_change_event_stream(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     async with browsing() as watcher:
         await client.post(PATH, json=NEWS)
@@ -111,7 +111,7 @@ async def test_messages_do_not_appear_in_change_event_stream(
 
 
 async def test_message_batch_is_sent_in_order_and_may_exceed_single_message_size(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     messages = [{"topic": str(number), "value": "x" * 500} for number in range(LIMITS.batch_keys)]
     assert (await client.post(PATH, json={"messages": messages})).json()["sent"] == len(messages)
@@ -143,7 +143,7 @@ async def test_message_batch_is_sent_in_order_and_may_exceed_single_message_size
     ],
 )
 async def test_a_refused_request_sends_nothing(
-    client: httpx.AsyncClient, fake: FakeNode, body: Any, status: int, expected: str
+    client: httpx2.AsyncClient, fake: FakeNode, body: Any, status: int, expected: str
 ) -> None:
     answer = await client.post(PATH, json=body)
     assert (answer.status_code, fake.sent, fake.listener_counts.watching) == (status, [], 0)
@@ -151,7 +151,7 @@ async def test_a_refused_request_sends_nothing(
 
 
 @pytest.mark.parametrize("depth", [LIMITS.depth + 1, 100_000])
-async def test_too_deeply_nested_message_gets_400(client: httpx.AsyncClient, depth: int) -> None:
+async def test_too_deeply_nested_message_gets_400(client: httpx2.AsyncClient, depth: int) -> None:
     body = b'{"topic":"t","value":%b%b}' % (b"[" * depth, b"]" * depth)
     answer = await client.post(PATH, content=body, headers={"Content-Type": "application/json"})
     assert answer.status_code == 400
@@ -160,7 +160,7 @@ async def test_too_deeply_nested_message_gets_400(client: httpx.AsyncClient, dep
 
 @pytest.mark.parametrize("option", ["to=0xa", "wait=1", "ttl=1"])
 async def test_send_options_in_query_string_get_400(
-    client: httpx.AsyncClient, fake: FakeNode, option: str
+    client: httpx2.AsyncClient, fake: FakeNode, option: str
 ) -> None:
     assert (await client.post(f"{PATH}?{option}", json=NEWS)).status_code == 400
     assert fake.sent == []
@@ -169,7 +169,7 @@ async def test_send_options_in_query_string_get_400(
 @pytest.mark.parametrize("body", [NEWS, NEWS | {"wait": 1}])
 @pytest.mark.parametrize(("reason", "status"), [("overloaded", 429), ("stopping", 503)])
 async def test_overloaded_or_stopping_node_rejects_send_with_retry_after(
-    client: httpx.AsyncClient, fake: FakeNode, body: Any, reason: str, status: int
+    client: httpx2.AsyncClient, fake: FakeNode, body: Any, reason: str, status: int
 ) -> None:
     fake.send_refusal = SendRefused(reason)
     answer = await client.post(PATH, json=body, headers={"Accept": "text/event-stream"})
@@ -177,7 +177,7 @@ async def test_overloaded_or_stopping_node_rejects_send_with_retry_after(
 
 
 async def test_query_streams_replies_until_wait_expires(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     posting = asyncio.create_task(client.post(PATH, json=NEWS | {"wait": 250.5}))
     await until(lambda: fake.sent)

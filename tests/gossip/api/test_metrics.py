@@ -5,7 +5,7 @@ import re
 import time
 from collections import Counter
 
-import httpx
+import httpx2
 import msgspec
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
@@ -24,7 +24,7 @@ RENAMED_FIELDS = {
 METRIC_SUFFIXES = ("", "_total", "_seconds", "_bytes", "_ratio")
 
 
-async def samples(client: httpx.AsyncClient) -> dict[tuple[str, str], float]:
+async def samples(client: httpx2.AsyncClient) -> dict[tuple[str, str], float]:
     """Fetch `/metrics`, keyed by metric name and label value ("" unless there is one label)."""
     response = await client.get("/metrics")
     assert response.status_code == 200
@@ -38,7 +38,7 @@ async def samples(client: httpx.AsyncClient) -> dict[tuple[str, str], float]:
     }
 
 
-async def test_every_counter_is_a_metric(client: httpx.AsyncClient, fake: FakeNode) -> None:
+async def test_every_counter_is_a_metric(client: httpx2.AsyncClient, fake: FakeNode) -> None:
     numbers = {name: number for number, name in enumerate(COUNTERS, 1)}
     fake.set_overview(stats=msgspec.convert(numbers, Stats))
     found = await samples(client)
@@ -46,7 +46,7 @@ async def test_every_counter_is_a_metric(client: httpx.AsyncClient, fake: FakeNo
         assert found[f"gossip_{name.removeprefix('gossip_')}_total", ""] == number
 
 
-async def test_every_number_in_stats_has_metric(client: httpx.AsyncClient, fake: FakeNode) -> None:
+async def test_every_number_in_stats_has_metric(client: httpx2.AsyncClient, fake: FakeNode) -> None:
     fake.set_overview(stats=Stats(refused=Counter({"json": 1})))
     found = {name for name, _ in await samples(client)}
     for field, value in (await client.get("/gossip/stats")).json()["stats"].items():
@@ -60,7 +60,7 @@ async def test_every_number_in_stats_has_metric(client: httpx.AsyncClient, fake:
 
 
 async def test_the_metrics_count_members_keys_reasons_and_refusals(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.know("a")
     fake.know("b", "suspected")
@@ -80,7 +80,7 @@ async def test_the_metrics_count_members_keys_reasons_and_refusals(
 
 
 async def test_metrics_report_data_size_quota_completeness_and_damaged_keys(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.set_overview(state_bytes=700, max_state_bytes=1_000, complete=False, damaged=2)
     found = await samples(client)
@@ -91,7 +91,7 @@ async def test_metrics_report_data_size_quota_completeness_and_damaged_keys(
 
 
 async def test_suspected_member_with_open_socket_is_not_counted_as_connected(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.know("a")
     fake.know("b", "suspected")
@@ -100,7 +100,7 @@ async def test_suspected_member_with_open_socket_is_not_counted_as_connected(
 
 
 async def test_metrics_and_peer_list_report_connection_encryption(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     kinds = ["keys", "keys", "none", None]
     for name in "abcd":
@@ -117,7 +117,7 @@ async def test_metrics_and_peer_list_report_connection_encryption(
 
 
 async def test_lost_members_with_same_name_share_one_time_series(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     for node_id in ("a", "b"):
         fake.know(node_id, "lost", name="twin")
@@ -127,7 +127,9 @@ async def test_lost_members_with_same_name_share_one_time_series(
     assert silent == ['gossip_member_silent_timestamp_seconds{member="twin",status="lost"} 5.0']
 
 
-async def test_the_event_loop_lag_is_a_histogram(client: httpx.AsyncClient, fake: FakeNode) -> None:
+async def test_the_event_loop_lag_is_a_histogram(
+    client: httpx2.AsyncClient, fake: FakeNode
+) -> None:
     lag = Histogram()
     for seconds in (0.0005, 0.03, 9.0):
         lag.observe(seconds)
@@ -142,7 +144,7 @@ async def test_the_event_loop_lag_is_a_histogram(client: httpx.AsyncClient, fake
 
 
 async def test_the_metrics_count_the_web_processes(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.set_vitals(web_processes=3)
     assert (await samples(client))["gossip_web_processes", ""] == 3
@@ -150,7 +152,7 @@ async def test_the_metrics_count_the_web_processes(
 
 @needs_proc
 async def test_the_metrics_include_memory_and_open_files_of_the_process(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     found = await samples(client)
     assert found["process_resident_memory_bytes", ""] > 1_000_000
@@ -158,7 +160,7 @@ async def test_the_metrics_include_memory_and_open_files_of_the_process(
 
 
 async def test_a_refusal_reason_chosen_by_a_peer_cannot_forge_a_metric(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     stats = Stats()
     stats.refused['x"} 1\ngossip_ready 0\n'] += 1
@@ -169,7 +171,7 @@ async def test_a_refusal_reason_chosen_by_a_peer_cannot_forge_a_metric(
 
 @needs_proc
 async def test_the_alert_rules_and_the_dashboard_query_only_existing_metrics(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.set_vitals(resident_memory=4096, cpu_seconds=1.0)
     exposition = (await client.get("/metrics")).text

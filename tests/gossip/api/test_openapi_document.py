@@ -2,7 +2,7 @@
 
 import re
 
-import httpx
+import httpx2
 import pytest
 from openapi_spec_validator import validate
 
@@ -50,7 +50,7 @@ def test_http_methods_in_openapi_document_match_views() -> None:
         assert methods == described[path].keys() & {"get", "post", "put", "delete"}, path
 
 
-async def test_openapi_document_is_served_at_api_schema(client: httpx.AsyncClient) -> None:
+async def test_openapi_document_is_served_at_api_schema(client: httpx2.AsyncClient) -> None:
     for path in ("/api/schema", "/api/schema/"):
         answer = await client.get(path)
         assert answer.headers["Content-Type"] == "application/json"
@@ -65,13 +65,13 @@ async def test_openapi_server_url_includes_path_prefix(
 
 
 async def test_openapi_document_describes_every_stats_field(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     stats = (await client.get("/gossip/stats")).json()["stats"]
     assert sorted(stats) == document()["components"]["schemas"]["Stats"]["required"]
 
 
-async def test_api_docs_page_loads_nothing_from_other_sites(client: httpx.AsyncClient) -> None:
+async def test_api_docs_page_loads_nothing_from_other_sites(client: httpx2.AsyncClient) -> None:
     answer = await client.get("/api/docs")
     assert answer.status_code == 200
     assert answer.headers["Content-Type"] == "text/html; charset=utf-8"
@@ -89,7 +89,7 @@ def test_openapi_document_gives_limits_of_history() -> None:
 
 
 async def test_openapi_document_names_every_prometheus_label(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     [group, *_] = (await client.get("/gossip/peers?format=prometheus")).json()
     described = document()["components"]["schemas"]["TargetGroup"]["properties"]["labels"]

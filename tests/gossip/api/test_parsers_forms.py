@@ -2,7 +2,7 @@
 
 import base64
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.api.parsers import MAX_BODY
@@ -14,15 +14,15 @@ HEADERS = {"Content-Type": FORM, "Authorization": "Bearer writer"}
 
 
 @pytest.fixture
-def client(configure: Configure, fake: FakeNode) -> httpx.AsyncClient:
+def client(configure: Configure, fake: FakeNode) -> httpx2.AsyncClient:
     return configure(api_tokens=frozenset({"writer"}), read_tokens=frozenset({"reader"}))
 
 
-async def post(client: httpx.AsyncClient, body: str | bytes, **headers: str) -> httpx.Response:
+async def post(client: httpx2.AsyncClient, body: str | bytes, **headers: str) -> httpx2.Response:
     return await client.post("/gossip/data", content=body, headers=HEADERS | headers)
 
 
-async def data(client: httpx.AsyncClient) -> object:
+async def data(client: httpx2.AsyncClient) -> object:
     return (await client.get("/gossip/data", headers={"Authorization": "Bearer reader"})).json()[
         "data"
     ]
@@ -38,18 +38,18 @@ async def data(client: httpx.AsyncClient) -> object:
     ],
 )
 async def test_form_value_is_stored_as_string(
-    client: httpx.AsyncClient, form: str, stored: object
+    client: httpx2.AsyncClient, form: str, stored: object
 ) -> None:
     assert (await post(client, form)).status_code == 201
     assert await data(client) == stored
 
 
-async def test_a_form_may_be_in_latin_1(client: httpx.AsyncClient) -> None:
+async def test_a_form_may_be_in_latin_1(client: httpx2.AsyncClient) -> None:
     await post(client, "key=a&value=%F6", **{"Content-Type": f"{FORM}; charset=ISO-8859-1"})
     assert await data(client) == {"a": "ö"}
 
 
-async def test_form_accepts_ttl_and_if_version(client: httpx.AsyncClient) -> None:
+async def test_form_accepts_ttl_and_if_version(client: httpx2.AsyncClient) -> None:
     assert "expiresAt" in (await post(client, "key=a&value=1&ttl=60&ifVersion=0")).json()
     assert (await post(client, "key=a&value=2&ifVersion=0")).status_code == 409
 
@@ -73,7 +73,7 @@ async def test_form_accepts_ttl_and_if_version(client: httpx.AsyncClient) -> Non
     ids=lambda part: str(part)[:30],
 )
 async def test_an_invalid_form_is_refused(
-    client: httpx.AsyncClient, form: str | bytes, status: int, message: str
+    client: httpx2.AsyncClient, form: str | bytes, status: int, message: str
 ) -> None:
     answer = await post(client, form)
     assert answer.status_code == status
@@ -95,7 +95,7 @@ async def test_an_invalid_form_is_refused(
     ],
 )
 async def test_form_with_invalid_token_origin_or_encoding_is_refused(
-    client: httpx.AsyncClient, headers: dict[str, str], status: int
+    client: httpx2.AsyncClient, headers: dict[str, str], status: int
 ) -> None:
     assert (await post(client, "key=a&value=1", **headers)).status_code == status
     assert await data(client) == {}
@@ -116,7 +116,7 @@ async def test_node_without_tokens_rejects_forms(
     [("PUT", "/gossip/data/a"), ("POST", "/gossip/batch"), ("POST", "/gossip/messages")],
 )
 async def test_put_batch_and_messages_reject_forms(
-    client: httpx.AsyncClient, method: str, path: str
+    client: httpx2.AsyncClient, method: str, path: str
 ) -> None:
     answer = await client.request(method, path, content="key=a&value=1", headers=HEADERS)
     assert answer.status_code == 415

@@ -2,7 +2,7 @@
 
 import asyncio
 
-import httpx
+import httpx2
 import msgspec
 import pytest
 
@@ -22,13 +22,13 @@ def cluster(fake: FakeNode) -> None:
 
 @pytest.mark.usefixtures("cluster")
 async def test_request_that_identifies_legacy_nodes_gets_empty_peer_list_from_gossipnode(
-    client: httpx.AsyncClient,
+    client: httpx2.AsyncClient,
 ) -> None:
     assert (await client.get(OWN_RECORD)).json()["peers"] == []
 
 
 async def test_the_list_of_peers_begins_with_this_node(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.set_overview(heartbeats_sent=3)
     fake.know("0xa", gossip_endpoint=None)
@@ -78,14 +78,14 @@ async def test_the_list_of_peers_begins_with_this_node(
     ],
 )
 async def test_members_can_be_listed_by_status(
-    client: httpx.AsyncClient, query: str, ids: list[str]
+    client: httpx2.AsyncClient, query: str, ids: list[str]
 ) -> None:
     answer = (await client.get(f"/gossip/peers{query}")).json()
     assert [peer["nodeId"] for peer in answer["peers"]] == ids
 
 
 async def test_optional_member_fields_come_last_in_peer_list_json(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.know("0xa", "lost", name="node3", software="0.2.0", cluster_keys=("ab",))
     fake.views = [msgspec.structs.replace(fake.views[0], silent_since=NOW)]
@@ -94,7 +94,7 @@ async def test_optional_member_fields_come_last_in_peer_list_json(
     assert (peer["name"], peer["software"], peer["silentSince"]) == ("node3", "0.2.0", SEEN)
 
 
-async def test_an_unknown_status_is_refused(client: httpx.AsyncClient) -> None:
+async def test_an_unknown_status_is_refused(client: httpx2.AsyncClient) -> None:
     answer = await client.get("/gossip/peers?status=dead")
     assert answer.status_code == 400
     expected = "`status` must be one of active, suspected, inactive, lost, all, absent"
@@ -102,7 +102,7 @@ async def test_an_unknown_status_is_refused(client: httpx.AsyncClient) -> None:
 
 
 @pytest.mark.usefixtures("cluster")
-async def test_p2p_list_of_peers_omits_this_node(client: httpx.AsyncClient) -> None:
+async def test_p2p_list_of_peers_omits_this_node(client: httpx2.AsyncClient) -> None:
     answer = await client.get("/p2p/peers")
     assert answer.json() == {
         "success": True,
@@ -124,7 +124,7 @@ async def test_p2p_list_of_peers_omits_this_node(client: httpx.AsyncClient) -> N
 
 @pytest.mark.parametrize("path", ["/gossip/peers", "/p2p/peers"])
 async def test_other_requests_are_answered_while_thousands_of_members_are_listed(
-    client: httpx.AsyncClient, fake: FakeNode, path: str
+    client: httpx2.AsyncClient, fake: FakeNode, path: str
 ) -> None:
     ids = [f"0x{number:04}" for number in range(5_001)]
     for node_id in ids:
@@ -139,7 +139,7 @@ async def test_other_requests_are_answered_while_thousands_of_members_are_listed
 
 @pytest.mark.usefixtures("cluster")
 async def test_deleting_unknown_member_gets_404_and_connected_member_gets_409(
-    client: httpx.AsyncClient,
+    client: httpx2.AsyncClient,
 ) -> None:
     answers = [await client.delete(f"/gossip/peers/{name}") for name in ("0xd", "0xd", "0xa")]
     assert [answer.status_code for answer in answers] == [200, 404, 409]
@@ -148,7 +148,7 @@ async def test_deleting_unknown_member_gets_404_and_connected_member_gets_409(
 
 @pytest.mark.usefixtures("cluster")
 async def test_deleting_member_with_if_match_returns_400_and_keeps_member(
-    client: httpx.AsyncClient,
+    client: httpx2.AsyncClient,
 ) -> None:
     response = await client.delete("/gossip/peers/0xd", headers={"If-Match": '"1-00000000"'})
     assert response.status_code == 400

@@ -2,13 +2,13 @@
 
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from tests.support.fakes.fake_node import FakeNode
 
 
-async def groups(client: httpx.AsyncClient, query: str = "") -> dict[str, Any]:
+async def groups(client: httpx2.AsyncClient, query: str = "") -> dict[str, Any]:
     answer = await client.get(f"/gossip/peers?format=prometheus&{query}")
     assert (answer.status_code, answer.headers["Content-Type"]) == (200, "application/json")
     return {group["labels"]["__meta_gossip_node_id"]: group for group in answer.json()}
@@ -24,7 +24,7 @@ async def groups(client: httpx.AsyncClient, query: str = "") -> dict[str, Any]:
     ],
 )
 async def test_prometheus_target_uses_scheme_and_path_of_member_url(
-    client: httpx.AsyncClient, fake: FakeNode, endpoint: str, scraped: str
+    client: httpx2.AsyncClient, fake: FakeNode, endpoint: str, scraped: str
 ) -> None:
     fake.know("0xa", api_endpoint=endpoint)
     group = (await groups(client))["0xa"]
@@ -33,7 +33,7 @@ async def test_prometheus_target_uses_scheme_and_path_of_member_url(
 
 
 async def test_instance_label_includes_host_port_and_path(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     for number, path in enumerate(["/", "/node1", "/node2/"]):
         fake.know(f"0x{number}", api_endpoint=f"https://a.example{path}")
@@ -43,7 +43,7 @@ async def test_instance_label_includes_host_port_and_path(
 
 
 async def test_targets_include_unresponsive_members_but_not_members_without_metrics(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     for status in ("active", "suspected", "lost", "inactive"):
         fake.know(status, status)
@@ -54,7 +54,7 @@ async def test_targets_include_unresponsive_members_but_not_members_without_metr
 
 
 async def test_tags_filter_targets_and_become_valid_prometheus_labels(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.know("0xa", "suspected", tags={"app.kind-1": "ü", "spare": ""})
     [group] = (await groups(client, "tag=spare")).values()

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from gossip import services
@@ -23,7 +23,7 @@ UNRELATED = "&".join(
 )
 
 
-async def test_a_key_put_with_a_ttl_expires(client: httpx.AsyncClient, fake: FakeNode) -> None:
+async def test_a_key_put_with_a_ttl_expires(client: httpx2.AsyncClient, fake: FakeNode) -> None:
     answer = await client.put("/gossip/data/k?ttl=2.5", content="1", headers=JSON)
     assert answer.status_code == 201
     stored = await fake.get("k")
@@ -34,7 +34,7 @@ async def test_a_key_put_with_a_ttl_expires(client: httpx.AsyncClient, fake: Fak
 
 @pytest.mark.parametrize("ttl", ["", "0", "-1", "60s", "1m", "nan", "1e999", "null", "true"])
 async def test_a_put_with_an_invalid_ttl_is_refused(
-    client: httpx.AsyncClient, fake: FakeNode, ttl: str
+    client: httpx2.AsyncClient, fake: FakeNode, ttl: str
 ) -> None:
     answer = await client.put(f"/gossip/data/k?ttl={ttl}", content="1", headers=JSON)
     assert answer.status_code == 400
@@ -44,7 +44,7 @@ async def test_a_put_with_an_invalid_ttl_is_refused(
 
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 async def test_put_and_delete_with_if_version_need_the_current_version(
-    client: httpx.AsyncClient, fake: FakeNode, method: str
+    client: httpx2.AsyncClient, fake: FakeNode, method: str
 ) -> None:
     stored = Entry("k", NOW, b"1")
     fake.hold(stored)
@@ -72,7 +72,7 @@ async def test_put_and_delete_with_if_version_need_the_current_version(
     ],
 )
 async def test_option_meant_for_another_endpoint_or_method_gets_400(
-    client: httpx.AsyncClient, fake: FakeNode, method: str, path: str
+    client: httpx2.AsyncClient, fake: FakeNode, method: str, path: str
 ) -> None:
     stored = Entry("k", NOW, b"1")
     fake.hold(stored)
@@ -83,7 +83,7 @@ async def test_option_meant_for_another_endpoint_or_method_gets_400(
     assert await fake.get("k") is stored
 
 
-async def test_unknown_parameters_are_ignored(client: httpx.AsyncClient) -> None:
+async def test_unknown_parameters_are_ignored(client: httpx2.AsyncClient) -> None:
     query = f"?{UNRELATED}"
     for method, path in (("POST", ""), ("PUT", "/k"), ("GET", "/k"), ("GET", ""), ("DELETE", "/k")):
         body = {"key": "k", "value": 2}
@@ -93,14 +93,16 @@ async def test_unknown_parameters_are_ignored(client: httpx.AsyncClient) -> None
 
 @pytest.mark.parametrize("path", ["peers", "history", "state", "export", "health", "data/k"])
 async def test_a_read_ignores_cache_busters(
-    client: httpx.AsyncClient, fake: FakeNode, path: str
+    client: httpx2.AsyncClient, fake: FakeNode, path: str
 ) -> None:
     fake.hold(Entry("k", NOW, b"1"))
     assert (await client.get(f"/gossip/{path}?{UNRELATED}&version=3&Expires=5")).is_success
 
 
 @pytest.mark.parametrize("path", ["gossip/peers", "gossip/stats", "gossip/health", "p2p/peers"])
-async def test_non_data_endpoints_ignore_data_options(client: httpx.AsyncClient, path: str) -> None:
+async def test_non_data_endpoints_ignore_data_options(
+    client: httpx2.AsyncClient, path: str
+) -> None:
     assert (await client.get(f"/{path}?limit=1&after=a&prefix=a&ttl=1&copies=1")).is_success
 
 
@@ -115,7 +117,7 @@ async def test_non_data_endpoints_ignore_data_options(client: httpx.AsyncClient,
     ],
 )
 async def test_an_option_with_two_values_is_refused(
-    client: httpx.AsyncClient, fake: FakeNode, method: str, path: str, name: str
+    client: httpx2.AsyncClient, fake: FakeNode, method: str, path: str, name: str
 ) -> None:
     stored = Entry("k", NOW, b"1")
     fake.hold(stored)
@@ -127,7 +129,7 @@ async def test_an_option_with_two_values_is_refused(
 
 @pytest.mark.parametrize("path", ["data?limit=1&limit=1", "data?_=1&_=2", "peers?tag=a&tag=b"])
 async def test_harmless_duplicate_query_parameters_are_accepted(
-    client: httpx.AsyncClient, path: str
+    client: httpx2.AsyncClient, path: str
 ) -> None:
     """A duplicate is harmless if the values match, or if the parameter is unknown or a list."""
     assert (await client.get(f"/gossip/{path}")).is_success
@@ -137,14 +139,14 @@ async def test_harmless_duplicate_query_parameters_are_accepted(
     ("count", "status"), [(MAX_UNKNOWN_FIELDS, 200), (MAX_UNKNOWN_FIELDS + 1, 400)]
 )
 async def test_merged_entry_may_have_limited_number_of_unknown_fields(
-    client: httpx.AsyncClient, count: int, status: int
+    client: httpx2.AsyncClient, count: int, status: int
 ) -> None:
     entry = {"key": "k", "value": 1, "version": NOW} | {f"note{n}": n for n in range(count)}
     assert (await client.post("/gossip/batch", json={"entries": [entry]})).status_code == status
 
 
 async def test_probes_and_cors_preflights_accept_any_query_string(
-    client: httpx.AsyncClient,
+    client: httpx2.AsyncClient,
 ) -> None:
     assert (await client.get("/healthz?limit=1")).is_success
     assert (await client.options("/gossip/data/k?ttl=1")).is_success
@@ -169,7 +171,7 @@ async def test_probes_and_cors_preflights_accept_any_query_string(
     ],
 )
 async def test_misspelt_parameter_gets_400_suggesting_correct_name(
-    client: httpx.AsyncClient, fake: FakeNode, method: str, path: str, wrong: str, right: str
+    client: httpx2.AsyncClient, fake: FakeNode, method: str, path: str, wrong: str, right: str
 ) -> None:
     stored = Entry("k", NOW, b"1")
     fake.hold(stored)
@@ -184,7 +186,7 @@ async def test_misspelt_parameter_gets_400_suggesting_correct_name(
 
 @pytest.mark.parametrize("route", [each for each, view in VIEWS.items() if hasattr(view, "query")])
 async def test_common_typos_of_every_query_parameter_get_a_did_you_mean_error(
-    client: httpx.AsyncClient, route: str
+    client: httpx2.AsyncClient, route: str
 ) -> None:
     fields = vars(VIEWS[route])["query"].fields
     for name in fields:
@@ -206,7 +208,7 @@ async def test_common_typos_of_every_query_parameter_get_a_did_you_mean_error(
     ],
 )
 async def test_misspelt_body_field_gets_400_suggesting_correct_name(
-    client: httpx.AsyncClient, fake: FakeNode, path: str, body: object, right: str
+    client: httpx2.AsyncClient, fake: FakeNode, path: str, body: object, right: str
 ) -> None:
     response = await client.post(f"/gossip/{path}", json=body)
     assert response.status_code == 400
@@ -215,7 +217,7 @@ async def test_misspelt_body_field_gets_400_suggesting_correct_name(
 
 
 async def test_state_endpoint_supports_prefix_after_and_limit(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.hold(*(Entry(key, NOW, b"1") for key in ("a", "b1", "b3", "c")), Entry("b2", NOW, None))
     answer = await client.get("/gossip/state?prefix=b&after=b1&limit=1")
@@ -226,7 +228,7 @@ async def test_state_endpoint_supports_prefix_after_and_limit(
 
 @pytest.mark.parametrize(("prefix", "keys"), [(" ", [" a"]), ("a ", ["a b"]), ("\0", [])])
 async def test_prefix_keeps_whitespace_and_null_characters(
-    client: httpx.AsyncClient, fake: FakeNode, prefix: str, keys: list[str]
+    client: httpx2.AsyncClient, fake: FakeNode, prefix: str, keys: list[str]
 ) -> None:
     fake.hold(*(Entry(key, NOW, b"1") for key in (" a", "a b", "ab")))
     answer = await client.get("/gossip/data", params={"prefix": prefix})
@@ -235,7 +237,7 @@ async def test_prefix_keeps_whitespace_and_null_characters(
 
 @pytest.mark.parametrize("limit", ["", "0", "1.0", "+1", " 1", "1_0", "١", "1" * 19])
 async def test_a_limit_is_a_positive_integer_in_plain_digits(
-    client: httpx.AsyncClient, limit: str
+    client: httpx2.AsyncClient, limit: str
 ) -> None:
     answer = await client.get("/gossip/history", params={"limit": limit})
     assert answer.status_code == 400

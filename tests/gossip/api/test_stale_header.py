@@ -1,6 +1,6 @@
 """Tests of the `Gossip-Stale` header, which warns that a response may be incomplete or outdated."""
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.api import events, messages
@@ -13,14 +13,14 @@ LISTINGS = ("/gossip/data", "/gossip/state", "/gossip/export")
 OTHERS = ("/gossip/data/k", "/gossip/data/none", "/gossip/peers", "/p2p/peers", "/gossip/health")
 
 
-async def marks(client: httpx.AsyncClient, *paths: str) -> set[str | None]:
+async def marks(client: httpx2.AsyncClient, *paths: str) -> set[str | None]:
     answers = [await client.request(verb, path) for path in paths for verb in ("GET", "HEAD")]
     return {answer.headers.get("Gossip-Stale") for answer in answers}
 
 
 @pytest.mark.parametrize("word", [None, "minority"])
 async def test_key_and_member_responses_have_stale_header_if_node_is_stale(
-    client: httpx.AsyncClient, fake: FakeNode, word: str | None
+    client: httpx2.AsyncClient, fake: FakeNode, word: str | None
 ) -> None:
     fake.hold(Entry("k", 1, b"1"))
     fake.stale = word
@@ -37,7 +37,7 @@ async def test_key_and_member_responses_have_stale_header_if_node_is_stale(
 
 
 async def test_node_with_incomplete_data_adds_stale_header_only_to_listings(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     """The header's value is `partial`, unless the node is also stale for another reason."""
     fake.partial = True
@@ -51,7 +51,7 @@ async def test_node_with_incomplete_data_adds_stale_header_only_to_listings(
 
 @pytest.mark.parametrize("path", LISTINGS)
 async def test_listing_from_database_stays_marked_although_worker_answers_next_call(
-    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch, path: str
+    client: httpx2.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch, path: str
 ) -> None:
     overview = fake.overview
 
@@ -65,7 +65,7 @@ async def test_listing_from_database_stays_marked_although_worker_answers_next_c
 
 
 async def test_browser_may_not_store_stale_or_aged_response(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     """A 304 can't remove a header from the browser's copy, so the warning would stay forever."""
     fake.hold(Entry("k", 1, b"1"))

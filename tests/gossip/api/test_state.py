@@ -1,6 +1,6 @@
 """`GET /gossip/state`."""
 
-import httpx
+import httpx2
 
 from gossip.api.handler import ApiHandler
 from gossip.core.replica.entries import Entry
@@ -10,7 +10,7 @@ from tests.support.fakes.fake_node import FakeNode
 
 
 async def test_the_state_lists_entries_and_tombstones_with_their_versions(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.hold(Entry("b", 7, b'{"x":1}', timestamp=6), Entry("a", 9, None))
     answer = await client.get("/gossip/state")
@@ -23,7 +23,7 @@ async def test_the_state_lists_entries_and_tombstones_with_their_versions(
 
 
 async def test_an_expired_key_is_listed_without_its_value(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.hold(Entry("past", 7, b"1", 1), Entry("future", 7, b"1", 2**53 - 1))
     data = (await client.get("/gossip/state")).json()["state"]["data"]
@@ -37,7 +37,7 @@ async def test_an_expired_key_is_listed_without_its_value(
 
 
 async def test_last_updated_of_empty_node_is_start_time(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.set_overview(started=1_000)
     answer = await client.get("/gossip/state/")
@@ -51,7 +51,7 @@ async def test_last_updated_of_empty_node_is_start_time(
 
 
 async def test_state_response_spanning_several_chunks_is_complete(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.hold(*(Entry(f"k{number}", 1, b"1") for number in range(3 * STEP + 1)))
     state = (await client.get("/gossip/state")).json()["state"]

@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-import httpx
+import httpx2
 import msgspec
 from django.conf import settings
 
@@ -11,7 +11,7 @@ from tests.support.fakes.fake_node import NOW, FakeNode
 
 
 async def test_stats_begin_with_the_seven_fields_that_legacy_nodes_also_return(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     for number, status in enumerate(["active", "active", "suspected", "inactive"]):
         fake.know(f"0x{number}", status)
@@ -30,12 +30,12 @@ async def test_stats_begin_with_the_seven_fields_that_legacy_nodes_also_return(
 
 
 async def test_the_stats_have_no_gossip_time_before_the_first_round(
-    client: httpx.AsyncClient,
+    client: httpx2.AsyncClient,
 ) -> None:
     assert (await client.get("/gossip/stats/")).json()["stats"]["lastGossipTime"] is None
 
 
-async def test_the_stats_include_every_counter(client: httpx.AsyncClient, fake: FakeNode) -> None:
+async def test_the_stats_include_every_counter(client: httpx2.AsyncClient, fake: FakeNode) -> None:
     numbers = {name: number for number, name in enumerate(COUNTERS, 1000)}
     fake.set_overview(stats=msgspec.convert(numbers, Stats))
     reported = (await client.get("/gossip/stats")).json()["stats"]
@@ -44,7 +44,7 @@ async def test_the_stats_include_every_counter(client: httpx.AsyncClient, fake: 
 
 
 async def test_the_stats_count_refusals_by_reason(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.set_overview(stats=Stats(refused=Counter({"version": 2, "json": 1})), links=3)
     stats = (await client.get("/gossip/stats")).json()["stats"]
@@ -52,7 +52,7 @@ async def test_the_stats_count_refusals_by_reason(
     assert stats["links"] == 3
 
 
-async def test_p2p_stats_have_four_fields(client: httpx.AsyncClient, fake: FakeNode) -> None:
+async def test_p2p_stats_have_four_fields(client: httpx2.AsyncClient, fake: FakeNode) -> None:
     fake.know("0xa")
     fake.set_overview(links=2)
     answer = await client.get("/p2p/stats/")

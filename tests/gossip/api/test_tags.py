@@ -2,7 +2,7 @@
 
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.services import WriteRefused
@@ -10,11 +10,11 @@ from tests.support.fakes.api_fixtures import Configure
 from tests.support.fakes.fake_node import FakeNode
 
 
-async def found(client: httpx.AsyncClient, query: str) -> list[str]:
+async def found(client: httpx2.AsyncClient, query: str) -> list[str]:
     return [peer["nodeId"] for peer in (await client.get(f"/gossip/peers?{query}")).json()["peers"]]
 
 
-async def test_a_tag_is_set_and_removed(client: httpx.AsyncClient) -> None:
+async def test_a_tag_is_set_and_removed(client: httpx2.AsyncClient) -> None:
     assert (await client.put("/gossip/tags/role?ttl=15", json="signer")).status_code == 200
     assert (await client.get("/gossip/tags")).json()["tags"] == {"role": "signer"}
     for removed, message in (True, "Tag 'role' removed"), (False, "This node had no tag 'role'"):
@@ -34,7 +34,7 @@ async def test_a_tag_is_set_and_removed(client: httpx.AsyncClient) -> None:
     ],
 )
 async def test_an_invalid_tag_is_refused(
-    client: httpx.AsyncClient, target: str, body: Any, status: int
+    client: httpx2.AsyncClient, target: str, body: Any, status: int
 ) -> None:
     assert (await client.put(f"/gossip/tags/{target}", json=body)).status_code == status
     assert (await client.get("/gossip/tags")).json()["tags"] == {}
@@ -42,7 +42,7 @@ async def test_an_invalid_tag_is_refused(
 
 @pytest.mark.parametrize(("reason", "status"), [("tags", 413), ("setting", 409)])
 async def test_permanent_tag_errors_have_no_retry_after(
-    client: httpx.AsyncClient, fake: FakeNode, reason: str, status: int
+    client: httpx2.AsyncClient, fake: FakeNode, reason: str, status: int
 ) -> None:
     fake.refusal = WriteRefused(reason)
     answer = await client.put("/gossip/tags/role", json="signer")
@@ -56,7 +56,7 @@ async def test_changing_tags_requires_write_token(configure: Configure, fake: Fa
 
 
 async def test_tag_filter_returns_members_with_all_given_tags(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.know("0xa", tags={"role": "signer", "url": "http://a/?b=c"})
     fake.know("0xb", tags={"role": "cache"})
@@ -70,5 +70,7 @@ async def test_tag_filter_returns_members_with_all_given_tags(
 
 
 @pytest.mark.parametrize("query", ["tag=", "tag==signer", "format=xml"])
-async def test_invalid_tag_filter_or_format_gets_400(client: httpx.AsyncClient, query: str) -> None:
+async def test_invalid_tag_filter_or_format_gets_400(
+    client: httpx2.AsyncClient, query: str
+) -> None:
     assert (await client.get(f"/gossip/peers?{query}")).status_code == 400

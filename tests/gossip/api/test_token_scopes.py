@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 from django.conf import settings
 from structlog.testing import capture_logs
@@ -38,7 +38,7 @@ def file(tmp_path: Path) -> Path:
 
 
 @pytest.fixture
-def shop(configure: Configure, fake: FakeNode, file: Path) -> httpx.AsyncClient:
+def shop(configure: Configure, fake: FakeNode, file: Path) -> httpx2.AsyncClient:
     fake.hold(*(Entry(key, 5, b"1") for key in KEYS))
     client = configure(tokens_file=file, read_access="token")
     client.headers["Authorization"] = "Bearer shop"
@@ -46,7 +46,7 @@ def shop(configure: Configure, fake: FakeNode, file: Path) -> httpx.AsyncClient:
 
 
 @pytest.fixture
-def change(shop: httpx.AsyncClient, file: Path) -> Callable[[str], None]:
+def change(shop: httpx2.AsyncClient, file: Path) -> Callable[[str], None]:
     followed = tokens_file(settings.GOSSIP)
     assert followed is not None
 
@@ -84,7 +84,7 @@ async def streaming(path: bytes, token: str = "shop", query: bytes = b"") -> Asy
     ],
 )
 async def test_paged_listings_include_only_keys_in_token_scope(
-    shop: httpx.AsyncClient, query: str, keys: list[str]
+    shop: httpx2.AsyncClient, query: str, keys: list[str]
 ) -> None:
     data = await shop.get(f"/gossip/data?{query}")
     assert list(data.json()["data"]) == keys
@@ -107,7 +107,7 @@ async def test_paged_listings_include_only_keys_in_token_scope(
     ],
 )
 async def test_listing_or_watch_of_prefix_outside_scope_gets_403(
-    shop: httpx.AsyncClient, path: str
+    shop: httpx2.AsyncClient, path: str
 ) -> None:
     async with asyncio.timeout(DEADLINE):
         refused = await shop.get(path)
@@ -117,7 +117,7 @@ async def test_listing_or_watch_of_prefix_outside_scope_gets_403(
 
 @pytest.mark.parametrize("types", [b"", b"&types=data_set,peer_joined"])
 async def test_stream_with_member_events_accepts_key_prefix_outside_token_scope(
-    shop: httpx.AsyncClient, types: bytes
+    shop: httpx2.AsyncClient, types: bytes
 ) -> None:
     async with streaming(b"/gossip/events", query=b"prefix=c&current=true" + types) as watcher:
         assert [event.kind for event in await heard(watcher, 1)] == ["synced"]
@@ -164,13 +164,13 @@ async def test_consul_listing_says_when_scope_filters_it(shop, path, header):
     assert response.headers.get("X-Consul-Results-Filtered-By-ACLs") == header
 
 
-async def test_partial_export_has_and_counts_only_keys_in_scope(shop: httpx.AsyncClient) -> None:
+async def test_partial_export_has_and_counts_only_keys_in_scope(shop: httpx2.AsyncClient) -> None:
     text = (await shop.get("/gossip/export?partial=true")).text
     assert [key for key in KEYS if key in text] == ["b/1", "b/2", "d/1", "f/1"]
     assert text.endswith('{"entries":4}\n')
 
 
-async def test_scope_error_includes_token_name_and_missing_right(shop: httpx.AsyncClient) -> None:
+async def test_scope_error_includes_token_name_and_missing_right(shop: httpx2.AsyncClient) -> None:
     refused = (await shop.put("/gossip/data/b/1", json=2)).json()
     assert refused["message"] == "Token 'shop' lacks the right `write` for 'b/1'"
     assert refused["key"] == "b/1"
@@ -178,7 +178,7 @@ async def test_scope_error_includes_token_name_and_missing_right(shop: httpx.Asy
 
 
 async def test_streams_omit_keys_and_topics_outside_scope(
-    shop: httpx.AsyncClient, fake: FakeNode
+    shop: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     async with streaming(b"/gossip/events") as watcher, streaming(b"/gossip/messages") as listener:
         for key, topic in (("a/1", "secret"), ("b/1", "sign/1")):
@@ -275,7 +275,7 @@ def test_node_and_web_process_reload_changed_tokens_file(tmp_path: Path, file: P
 
 
 async def test_health_and_readiness_hide_key_names_from_scoped_token(
-    shop: httpx.AsyncClient, fake: FakeNode, node
+    shop: httpx2.AsyncClient, fake: FakeNode, node
 ) -> None:
     reasons = "damaged: 'a/1': the stored rows failed their check", "future: 'c/1'"
     fake.set_overview(reasons=reasons)
@@ -285,7 +285,7 @@ async def test_health_and_readiness_hide_key_names_from_scoped_token(
 
 
 async def test_event_stream_lists_only_existing_entries_within_token_scope(
-    shop: httpx.AsyncClient, fake: FakeNode
+    shop: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     tokens = tokens_file(settings.GOSSIP)
     assert tokens is not None

@@ -3,7 +3,7 @@
 import asyncio
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 from django.core.handlers.asgi import ASGIHandler
 from django.test import Client, override_settings
@@ -81,7 +81,7 @@ async def test_cross_origin_and_remote_writes_are_refused(
     assert await fake.held() == [KEY]
 
 
-async def test_raw_value_is_served_as_plain_text_with_nosniff(client: httpx.AsyncClient) -> None:
+async def test_raw_value_is_served_as_plain_text_with_nosniff(client: httpx2.AsyncClient) -> None:
     await client.put("/v1/kv/page", content="<b>bold</b>")
     headers = (await client.get("/v1/kv/page?raw")).headers
     assert headers["Content-Type"].startswith("text/plain")
@@ -115,7 +115,7 @@ async def test_raw_value_is_served_as_plain_text_with_nosniff(client: httpx.Asyn
     ids=lambda each: str(each)[:40],
 )
 async def test_unsupported_or_invalid_request_gets_one_line_error_and_changes_nothing(
-    client: httpx.AsyncClient, fake: FakeNode, line: str, more: dict[str, Any], status: int
+    client: httpx2.AsyncClient, fake: FakeNode, line: str, more: dict[str, Any], status: int
 ) -> None:
     fake.hold(KEY)
     method, where = line.split()
@@ -126,7 +126,7 @@ async def test_unsupported_or_invalid_request_gets_one_line_error_and_changes_no
 
 
 async def test_cas_fails_for_the_version_of_a_key_that_has_expired(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.hold(Entry("k", 5, b"1", expires_at=NOW - 1))
     assert (await client.put("/v1/kv/k?cas=5")).json() is False

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from hashlib import sha256
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 from django.conf import settings
 
@@ -33,8 +33,8 @@ INDEX = "X-Consul-Index"
 
 
 async def waiting(
-    client: httpx.AsyncClient, fake: FakeNode, where: str, count: int = 1
-) -> list[asyncio.Task[httpx.Response]]:
+    client: httpx2.AsyncClient, fake: FakeNode, where: str, count: int = 1
+) -> list[asyncio.Task[httpx2.Response]]:
     """Start `count` blocking queries, and return their tasks once all of them are waiting."""
     index = (await client.get(where)).headers[INDEX]
     tasks = [asyncio.create_task(client.get(f"{where}&index={index}")) for _ in range(count)]
@@ -45,7 +45,7 @@ async def waiting(
 
 
 async def test_blocking_query_keeps_waiting_if_change_does_not_affect_response(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.hold(Entry("a/1", 5, b"1"))
     [task] = await waiting(client, fake, "/v1/kv/a/?keys")
@@ -70,7 +70,7 @@ def count_steps(fake: FakeNode, monkeypatch: pytest.MonkeyPatch) -> list[int]:
 
 @pytest.mark.parametrize("options", ["keys", "keys&separator=/"])
 async def test_blocking_query_for_key_names_is_not_rerun_when_only_values_change(
-    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch, options: str
+    client: httpx2.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch, options: str
 ) -> None:
     fake.hold(*(Entry(key, 5, b"1") for key in ("a/1", "bc", 'd\n"e"\n')))
     [task] = await waiting(client, fake, f"/v1/kv/?{options}")
@@ -84,7 +84,7 @@ async def test_blocking_query_for_key_names_is_not_rerun_when_only_values_change
 
 @pytest.mark.parametrize("new", ["a", "b", "c", "e", '"bc', "bc/", "z/1"])
 async def test_blocking_query_for_key_names_wakes_for_new_key_resembling_existing_one(
-    client: httpx.AsyncClient, fake: FakeNode, new: str
+    client: httpx2.AsyncClient, fake: FakeNode, new: str
 ) -> None:
     fake.hold(*(Entry(key, 5, b"1") for key in ("a/1", "bc", 'd\n"e')))
     [task] = await waiting(client, fake, "/v1/kv/?keys&separator=/")
@@ -93,7 +93,7 @@ async def test_blocking_query_for_key_names_wakes_for_new_key_resembling_existin
 
 
 async def test_value_change_reruns_blocking_query_for_key_names_if_listing_is_large(
-    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
+    client: httpx2.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fake.hold(*(Entry(f"{n:0200}", 5, b"1") for n in range(100)))
     [task] = await waiting(client, fake, "/v1/kv/?keys")
@@ -106,7 +106,7 @@ async def test_value_change_reruns_blocking_query_for_key_names_if_listing_is_la
 
 @pytest.mark.parametrize("options", ["", "raw"])
 async def test_index_of_single_key_equals_key_version(
-    client: httpx.AsyncClient, fake: FakeNode, options: str
+    client: httpx2.AsyncClient, fake: FakeNode, options: str
 ) -> None:
     where = f"/v1/kv/k?{options}"
     [task] = await waiting(client, fake, where)
@@ -122,7 +122,7 @@ async def test_index_of_single_key_equals_key_version(
     "change", [Entry("k", NOW, b"2"), Entry("k", NOW + 2, None)], ids=["tie", "delete"]
 )
 async def test_index_increases_after_delete_or_new_value_with_same_version(
-    client: httpx.AsyncClient, fake: FakeNode, change: Entry
+    client: httpx2.AsyncClient, fake: FakeNode, change: Entry
 ) -> None:
     fake.hold(Entry("k", NOW, b"1"))
     [task] = await waiting(client, fake, "/v1/kv/k?raw")
@@ -138,7 +138,7 @@ async def test_index_increases_after_delete_or_new_value_with_same_version(
 
 
 async def test_blocking_query_detects_new_value_with_same_version_right_after_start(
-    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
+    client: httpx2.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     pauses, read = [], blocking.BlockingQuery.read
 
@@ -158,7 +158,7 @@ async def test_blocking_query_detects_new_value_with_same_version_right_after_st
 
 @pytest.mark.parametrize("count", [1, 1_000])
 async def test_response_index_is_not_lower_than_index_sent_by_client(
-    client: httpx.AsyncClient, fake: FakeNode, count: int
+    client: httpx2.AsyncClient, fake: FakeNode, count: int
 ) -> None:
     """The client's index may come from an older release, or from before a restore from backup."""
     fake.hold(Entry("k", NOW, b"1"))
@@ -172,7 +172,7 @@ async def test_response_index_is_not_lower_than_index_sent_by_client(
 
 
 async def test_creating_key_with_empty_value_wakes_blocking_query(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     [task] = await waiting(client, fake, "/v1/kv/k?raw")
     fake.hold(Entry("k", 5, b'""'))
@@ -180,7 +180,7 @@ async def test_creating_key_with_empty_value_wakes_blocking_query(
 
 
 async def test_query_with_unknown_index_returns_after_short_pause_to_prevent_busy_loop(
-    client: httpx.AsyncClient,
+    client: httpx2.AsyncClient,
 ) -> None:
     began = time.monotonic()
     response = await client.get(f"/v1/kv/k?index={2**64 - 1}")
@@ -189,7 +189,9 @@ async def test_query_with_unknown_index_returns_after_short_pause_to_prevent_bus
     assert 0 < int(response.headers[INDEX]) < 2**53
 
 
-async def test_index_increases_with_every_change(client: httpx.AsyncClient, fake: FakeNode) -> None:
+async def test_index_increases_with_every_change(
+    client: httpx2.AsyncClient, fake: FakeNode
+) -> None:
     index = int((await client.get("/v1/kv/k")).headers[INDEX])
     for version, value in enumerate([b"1", b"2", None] * 3, 1):
         fake.hold(Entry("k", version, value))
@@ -201,14 +203,14 @@ async def test_index_increases_with_every_change(client: httpx.AsyncClient, fake
     assert int(unchanged.headers[INDEX]) == index
 
 
-async def test_maximum_index_wraps_around_to_valid_index(client: httpx.AsyncClient) -> None:
+async def test_maximum_index_wraps_around_to_valid_index(client: httpx2.AsyncClient) -> None:
     index = (await client.get(f"/v1/kv/k?index={2**53 - 1}")).headers[INDEX]
     assert 0 < int(index) < 2**53
     assert (await client.get(f"/v1/kv/k?index={index}&wait=1ms")).headers[INDEX] == index
 
 
 async def test_timed_out_query_returns_same_index_and_frees_resources(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.hold(Entry("k", 5, b"1"))
     before = await client.get("/v1/kv/k")
@@ -220,7 +222,7 @@ async def test_timed_out_query_returns_same_index_and_frees_resources(
 
 
 async def test_identical_waiting_queries_share_listing_and_hold_no_response_body(
-    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
+    client: httpx2.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fake.hold(Entry("a/1", 5, b"1"))
     tasks = await waiting(client, fake, "/v1/kv/a/?recurse", 50)
@@ -236,7 +238,7 @@ async def test_identical_waiting_queries_share_listing_and_hold_no_response_body
 
 
 async def test_query_after_write_does_not_share_read_started_before_write(
-    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
+    client: httpx2.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     entries, began, go_on = fake.entries, asyncio.Event(), asyncio.Event()
 
@@ -258,7 +260,7 @@ async def test_query_after_write_does_not_share_read_started_before_write(
 
 
 async def test_blocking_queries_count_towards_watcher_limit(
-    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
+    client: httpx2.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watchers, "WATCHERS", 2)
     tasks = await waiting(client, fake, "/v1/catalog/services?stale", 2)
@@ -269,7 +271,7 @@ async def test_blocking_queries_count_towards_watcher_limit(
 
 
 async def test_blocking_query_returns_full_result_after_watch_queue_overflow(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     [task] = await waiting(client, fake, "/v1/kv/?keys")
     fake.hold(*(Entry(str(n), 5, b'"%b"' % (b"x" * 100_000)) for n in range(50)))
@@ -289,7 +291,7 @@ async def test_blocking_query_gets_503_when_token_is_revoked(
 
 @pytest.mark.parametrize("word", ["provisional", "behind", "worker", "minority"])
 async def test_stale_node_returns_503_but_node_in_minority_partition_keeps_serving(
-    client: httpx.AsyncClient, fake: FakeNode, word: str
+    client: httpx2.AsyncClient, fake: FakeNode, word: str
 ) -> None:
     fake.stale = word
     lines = [("GET", f"/v1/{where}") for where in (*READS, "kv/?keys", "kv/k", "kv/k?index=7")]
@@ -299,7 +301,7 @@ async def test_stale_node_returns_503_but_node_in_minority_partition_keeps_servi
 
 
 async def test_listing_without_worker_is_refused_before_all_keys_are_read(
-    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
+    client: httpx2.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     read = []
 
@@ -316,7 +318,7 @@ async def test_listing_without_worker_is_refused_before_all_keys_are_read(
 
 @pytest.mark.parametrize("where", ["/v1/kv/k", "/v1/kv/k?recurse"])
 async def test_delete_fails_with_503_while_new_node_waits_for_bootstrap_peers(
-    client: httpx.AsyncClient, fake: FakeNode, where: str
+    client: httpx2.AsyncClient, fake: FakeNode, where: str
 ) -> None:
     fake.hold(Entry("k", 5, b"1"))
     fake.stale = "provisional"
@@ -326,7 +328,7 @@ async def test_delete_fails_with_503_while_new_node_waits_for_bootstrap_peers(
 
 
 async def test_listing_gets_503_during_initial_sync_or_with_damaged_keys(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.fall_behind()
     for where in ("kv/k", "kv/?recurse", "kv/?keys&index=7"):
@@ -337,7 +339,7 @@ async def test_listing_gets_503_during_initial_sync_or_with_damaged_keys(
 
 
 async def test_response_to_stalled_client_counts_towards_memory_limit_until_disconnect(
-    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
+    client: httpx2.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(blocking, "MAX_HELD_BYTES", 1_000_000)
     fake.hold(*(Entry(f"a/{n}", 5, b'"%b"' % (b"x" * 100_000)) for n in range(5)))
@@ -363,7 +365,7 @@ async def test_response_to_stalled_client_counts_towards_memory_limit_until_disc
 
 @pytest.mark.parametrize(("spare", "status"), [(32_767, 503), (32_768, 200)])
 async def test_response_counts_towards_memory_limit_as_size_plus_32_kib(
-    client: httpx.AsyncClient,
+    client: httpx2.AsyncClient,
     fake: FakeNode,
     monkeypatch: pytest.MonkeyPatch,
     spare: int,
@@ -377,7 +379,7 @@ async def test_response_counts_towards_memory_limit_as_size_plus_32_kib(
 
 
 async def test_key_listings_in_progress_exceed_memory_estimate_by_less_than_50_percent(
-    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
+    client: httpx2.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     step, paused = [Entry(f"{n:03}", 5, b'"%b"' % (b"x" * 200)) for n in range(STEP)], list[str]()
     go_on = asyncio.Event()

@@ -2,7 +2,7 @@
 
 import asyncio
 
-import httpx
+import httpx2
 import pytest
 from msgspec.structs import replace
 
@@ -27,7 +27,7 @@ pytestmark = pytest.mark.slow
     ],
 )
 async def test_tag_becomes_service_instance_only_if_value_is_address(
-    client: httpx.AsyncClient, fake: FakeNode, value: str, expected: list[tuple[str, int]]
+    client: httpx2.AsyncClient, fake: FakeNode, value: str, expected: list[tuple[str, int]]
 ) -> None:
     fake.know("0xa", tags={"shop": value})
     found = (await client.get("/v1/catalog/service/shop")).json()
@@ -35,7 +35,7 @@ async def test_tag_becomes_service_instance_only_if_value_is_address(
 
 
 async def test_active_member_is_passing_suspected_is_critical_and_others_are_omitted(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     for status in ("active", "suspected", "inactive", "lost"):
         tags = {"shop": f"{status}:80", "shop.tags": f"{status}, v:1,", "other.tags": "a:1"}
@@ -75,7 +75,7 @@ async def test_active_member_is_passing_suspected_is_critical_and_others_are_omi
 )
 @pytest.mark.parametrize("stale", [None, "minority"])
 async def test_service_tags_are_parsed_and_malformed_list_makes_instance_critical(
-    client: httpx.AsyncClient, fake: FakeNode, text: str, tags: list[str] | None, stale: str | None
+    client: httpx2.AsyncClient, fake: FakeNode, text: str, tags: list[str] | None, stale: str | None
 ) -> None:
     fake.stale = stale
     fake.know("0xa", "lost" if stale else "active", tags={"shop": "a:80", "shop.tags": text})
@@ -88,7 +88,7 @@ async def test_service_tags_are_parsed_and_malformed_list_makes_instance_critica
 
 @pytest.mark.parametrize("where", ["catalog", "health"])
 async def test_a_query_by_tag_ignores_case(
-    client: httpx.AsyncClient, fake: FakeNode, where: str
+    client: httpx2.AsyncClient, fake: FakeNode, where: str
 ) -> None:
     fake.know("0xa", tags={"shop": "a:80", "shop.tags": "Blue,ü"})
     assert '["Blue","ü"]' in (await client.get(f"/v1/{where}/service/shop?tag=bLUE&tag=Ü")).text
@@ -97,7 +97,7 @@ async def test_a_query_by_tag_ignores_case(
 
 @pytest.mark.parametrize("status", ["suspected", "lost"])
 async def test_node_in_minority_partition_lists_unreachable_instances_as_last_resort(
-    client: httpx.AsyncClient, fake: FakeNode, status: str
+    client: httpx2.AsyncClient, fake: FakeNode, status: str
 ) -> None:
     def know(name: str, status: str, silent_since: int | None, *offered: str) -> None:
         fake.know(f"0x{name}", status, tags=dict.fromkeys(offered, f"{name}:80"))
@@ -123,7 +123,7 @@ async def test_node_in_minority_partition_lists_unreachable_instances_as_last_re
 class Cluster:
     """Changes the fake node's members, with events, and records which services are queried."""
 
-    def __init__(self, client: httpx.AsyncClient, fake: FakeNode) -> None:
+    def __init__(self, client: httpx2.AsyncClient, fake: FakeNode) -> None:
         self._client, self._fake = client, fake
         self.read: list[str] = []
         find = fake.find_members
@@ -142,7 +142,7 @@ class Cluster:
         for notice in diff_members(before, {view.node_id: view for view in fake.views}):
             fake.feed.member(notice)
 
-    async def wait_for(self, name: str) -> asyncio.Task[httpx.Response]:
+    async def wait_for(self, name: str) -> asyncio.Task[httpx2.Response]:
         """Start a blocking query for a service, and return its task after the first read."""
         where = f"/v1/health/service/{name}?passing"
         index = (await self._client.get(where)).headers["X-Consul-Index"]
@@ -153,7 +153,7 @@ class Cluster:
         return task
 
 
-async def hosts(query: asyncio.Task[httpx.Response]) -> list[str]:
+async def hosts(query: asyncio.Task[httpx2.Response]) -> list[str]:
     response = await asyncio.wait_for(query, PROMPTLY)
     return [each["Service"]["Address"] for each in response.json()]
 
@@ -169,7 +169,7 @@ async def hosts(query: asyncio.Task[httpx.Response]) -> list[str]:
     ],
 )
 async def test_member_change_reruns_only_queries_for_services_of_that_member(
-    client: httpx.AsyncClient,
+    client: httpx2.AsyncClient,
     fake: FakeNode,
     node_id: str,
     status: str,
@@ -188,7 +188,7 @@ async def test_member_change_reruns_only_queries_for_services_of_that_member(
 
 
 async def test_service_query_wakes_when_node_loses_contact_with_majority_of_cluster(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     cluster = Cluster(client, fake)
     cluster.put("broken", shop="broken:80", **{"shop.tags": "["})

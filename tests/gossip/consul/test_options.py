@@ -1,6 +1,6 @@
 """Tests of which Consul options are ignored or rejected, and of the error for registration."""
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.core.replica.entries import Entry
@@ -16,7 +16,7 @@ NARROWING = ("filter=a", "filter=&filter=a", "node-meta=a:b", "ns=a", "peer=a", 
 
 @pytest.mark.parametrize("where", sorted({*READS, "kv/k", "kv/?recurse", "kv/?keys"}))
 async def test_read_ignores_harmless_options_and_rejects_filters(
-    client: httpx.AsyncClient, fake: FakeNode, where: str
+    client: httpx2.AsyncClient, fake: FakeNode, where: str
 ) -> None:
     fake.hold(Entry("k", 5, b"1"))
     fake.know("0xa", tags={"a": "a:80"})
@@ -45,7 +45,7 @@ async def test_write_ignores_harmless_options_and_rejects_filters(client, fake, 
     ],
 )
 async def test_service_registration_gets_501_suggesting_tags(
-    client: httpx.AsyncClient, where: str
+    client: httpx2.AsyncClient, where: str
 ) -> None:
     response = await client.put(f"/v1/{where}", json={"Name": "shop"})
     assert response.status_code == 501

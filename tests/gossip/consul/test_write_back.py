@@ -2,7 +2,7 @@
 
 import asyncio
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.core.errors import Unsure
@@ -20,7 +20,7 @@ async def values(fake: FakeNode) -> list[bytes | None]:
     [b"false", b"null", b"20", b"1e21", b'["a"]', b'{"a":1}', b'""', b'"false"', rb'"\"a\""'],
 )
 async def test_writing_back_keeps_value(
-    client: httpx.AsyncClient, fake: FakeNode, value: bytes, cas: str
+    client: httpx2.AsyncClient, fake: FakeNode, value: bytes, cas: str
 ) -> None:
     fake.hold(Entry("k", 5, value))
     read = await client.get("/v1/kv/k?raw")
@@ -40,7 +40,7 @@ async def test_writing_back_keeps_value(
     ],
 )
 async def test_body_is_stored_as_json_only_if_key_holds_json_and_no_byte_changes(
-    client: httpx.AsyncClient, fake: FakeNode, held: Entry, body: bytes, stored: bytes
+    client: httpx2.AsyncClient, fake: FakeNode, held: Entry, body: bytes, stored: bytes
 ) -> None:
     fake.hold(held)
     await client.put("/v1/kv/k", content=body)
@@ -49,7 +49,7 @@ async def test_body_is_stored_as_json_only_if_key_holds_json_and_no_byte_changes
 
 
 async def test_node_that_cannot_read_key_refuses_only_ambiguous_body(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.catching_up = True
     refused = await client.put("/v1/kv/a", content=b"false")
@@ -61,7 +61,7 @@ async def test_node_that_cannot_read_key_refuses_only_ambiguous_body(
 
 
 async def test_corrupt_key_can_be_written_again(
-    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
+    client: httpx2.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def corrupt(key):
         raise Unsure("damaged", "the stored entry is corrupt")
@@ -73,7 +73,7 @@ async def test_corrupt_key_can_be_written_again(
 
 @pytest.mark.parametrize("before", [[], [Entry("k", 3, b'"old"')]])
 async def test_cas_fails_if_its_version_arrives_after_type_was_chosen(
-    client: httpx.AsyncClient, fake: FakeNode, before: list[Entry]
+    client: httpx2.AsyncClient, fake: FakeNode, before: list[Entry]
 ) -> None:
     fake.hold(*before)
     fake.gate.clear()

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from html import unescape
 from pathlib import Path
 
-import httpx
+import httpx2
 import msgspec
 import pytest
 from django.urls import reverse
@@ -28,13 +28,13 @@ PROJECT = Path(apps.__file__).parents[1]
 HOSTILE = "\"><script>alert('1')</script>&amp;<img src=x onerror=alert(1)>"
 
 
-async def page(client: httpx.AsyncClient, query: str = "") -> str:
+async def page(client: httpx2.AsyncClient, query: str = "") -> str:
     answer = await client.get(f"/{query}")
     assert answer.status_code == 200
     return answer.text
 
 
-async def all_views(client: httpx.AsyncClient) -> str:
+async def all_views(client: httpx2.AsyncClient) -> str:
     return "".join([await page(client, f"?view={view}") for view in VIEWS])
 
 
@@ -42,7 +42,7 @@ def plain(html: str) -> str:
     return " ".join(re.sub(r"<[^>]*>", " ", html).split())
 
 
-async def headline(client: httpx.AsyncClient) -> str:
+async def headline(client: httpx2.AsyncClient) -> str:
     """Return the text of the page's main heading."""
     found = re.search(r"<h1[^>]*>(.*?)</h1>", await page(client))
     assert found is not None
@@ -50,7 +50,7 @@ async def headline(client: httpx.AsyncClient) -> str:
 
 
 async def test_status_page_shows_problems_members_and_counters(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.know("0xa", "active", last_seen=NOW - 3_000)
     fake.set_overview(
@@ -105,7 +105,7 @@ SILENT = NOW - 60_000  # 06:02 UTC
     ],
 )
 async def test_headline_reports_most_serious_problem(
-    client: httpx.AsyncClient, fake: FakeNode, members: str, reasons: tuple[str, ...], said: str
+    client: httpx2.AsyncClient, fake: FakeNode, members: str, reasons: tuple[str, ...], said: str
 ) -> None:
     for number, status in enumerate(members.split()):
         fake.know(f"0x{number}", status, name=f"n{number}")
@@ -116,7 +116,7 @@ async def test_headline_reports_most_serious_problem(
 
 
 async def test_overview_mentions_lost_member_only_once(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.know("0xa", "lost", name="node2")
     fake.views[-1] = msgspec.structs.replace(fake.views[-1], silent_since=SILENT)
@@ -130,7 +130,7 @@ async def test_overview_mentions_lost_member_only_once(
 
 @pytest.mark.parametrize("view", ["overview", "keys"])
 async def test_each_health_problem_appears_only_once_on_page(
-    client: httpx.AsyncClient, fake: FakeNode, view: str
+    client: httpx2.AsyncClient, fake: FakeNode, view: str
 ) -> None:
     fake.set_overview(reasons=("journal: disk full", "quota: 90%"))
     text = plain((await page(client, f"?view={view}")).partition("<main")[2])
@@ -143,7 +143,7 @@ async def test_each_health_problem_appears_only_once_on_page(
         assert text.count(said) == 1, said
 
 
-async def test_commands_in_advice_are_shown_as_code(client: httpx.AsyncClient) -> None:
+async def test_commands_in_advice_are_shown_as_code(client: httpx2.AsyncClient) -> None:
     text = await page(client, "help")
     assert "<code>gossipnode forget --lost</code>" in text
     assert "`" not in text
@@ -186,7 +186,7 @@ async def test_statuses_are_unknown_without_worker(client, fake, view):
     assert not re.search(r'\d active|data-status="active"|in sync|>encrypted<', text)
 
 
-async def test_members_view_includes_local_node(client: httpx.AsyncClient, fake: FakeNode) -> None:
+async def test_members_view_includes_local_node(client: httpx2.AsyncClient, fake: FakeNode) -> None:
     fake.set_overview(me=msgspec.structs.replace(ME, name="me", tags={"own": "yes"}))
     fake.know("0xa", "suspected")
     text = plain(await page(client, "?view=members"))
@@ -198,7 +198,7 @@ async def test_members_view_includes_local_node(client: httpx.AsyncClient, fake:
 
 
 async def test_history_view_describes_each_kind_of_event(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     for kind, subject, name, detail in (
         ("started", "0.2.0", "", "the previous run didn't shut down cleanly"),
@@ -226,7 +226,7 @@ async def test_history_view_describes_each_kind_of_event(
 
 
 async def test_history_view_shows_last_min_and_max_of_chart_series(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     for writes, commit in ((1.5, None), (1_234.5, 2.5)):
         sample = Sample(writes=writes, frames=0, commit=commit, lag=1, members=2, keys=3)
@@ -235,7 +235,7 @@ async def test_history_view_shows_last_min_and_max_of_chart_series(
     assert re.findall(r"number\">([^<]*)<", row) == ["1,234.5", "1.5", "1,234.5"]
 
 
-async def test_help_page_explains_every_health_reason(client: httpx.AsyncClient) -> None:
+async def test_help_page_explains_every_health_reason(client: httpx2.AsyncClient) -> None:
     answer = await client.get("/help")
     for word in REASONS:
         assert word is OTHER or f'<section id="{word.name}">' in answer.text
@@ -252,7 +252,7 @@ def test_every_status_and_reason_is_explained_exactly_once() -> None:
 
 @pytest.mark.parametrize("view", VIEWS)
 async def test_text_from_peers_and_clients_is_escaped(
-    client: httpx.AsyncClient, fake: FakeNode, view: str
+    client: httpx2.AsyncClient, fake: FakeNode, view: str
 ) -> None:
     said = dict.fromkeys(("name", "region", "version", "software"), HOSTILE)
     tags = {"note": HOSTILE, HOSTILE: ""}
@@ -275,7 +275,7 @@ async def test_text_from_peers_and_clients_is_escaped(
 
 
 async def test_thousand_separator_setting_does_not_affect_ttl_in_edit_url(
-    client: httpx.AsyncClient, fake: FakeNode, settings: Settings
+    client: httpx2.AsyncClient, fake: FakeNode, settings: Settings
 ) -> None:
     settings.USE_THOUSAND_SEPARATOR = True
     fake.hold(Entry("k", 1, b"1", NOW + 10**12))
@@ -284,7 +284,7 @@ async def test_thousand_separator_setting_does_not_affect_ttl_in_edit_url(
 
 @pytest.mark.parametrize("view", VIEWS)
 async def test_content_security_policy_allows_only_same_origin_scripts_and_styles(
-    client: httpx.AsyncClient, view: str
+    client: httpx2.AsyncClient, view: str
 ) -> None:
     answer = await client.get(f"/?view={view}")
     policy = dict(
@@ -308,7 +308,7 @@ async def test_content_security_policy_allows_only_same_origin_scripts_and_style
 
 
 async def test_pagination_links_preserve_other_query_parameters(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     for number in range(60):
         fake.know(f"0x{number:02}")
@@ -324,7 +324,7 @@ async def test_pagination_links_preserve_other_query_parameters(
 
 
 async def test_overview_limits_number_of_member_dots_in_large_cluster(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     for number in range(MAX_DOTS + 80):
         fake.know(f"0x{number:03}")
@@ -334,7 +334,7 @@ async def test_overview_limits_number_of_member_dots_in_large_cluster(
 
 
 async def test_views_show_empty_state_messages_without_members_or_data(
-    client: httpx.AsyncClient,
+    client: httpx2.AsyncClient,
 ) -> None:
     text = await all_views(client)
     assert "No member has a tag." in text
@@ -346,7 +346,7 @@ async def test_views_show_empty_state_messages_without_members_or_data(
 
 @pytest.mark.parametrize("tombstones", [0, 300 * 2**20])
 async def test_overview_shows_quota_sizes_that_agree_with_percentage(
-    client: httpx.AsyncClient, fake: FakeNode, tombstones: int
+    client: httpx2.AsyncClient, fake: FakeNode, tombstones: int
 ) -> None:
     fake.set_overview(state_bytes=768 * 2**20 + tombstones, max_state_bytes=2**31, quota_used=0.375)
     assert "1.2 GiB free 768.0 MiB of 2.0 GiB (37&nbsp;%)" in plain(await page(client))
@@ -354,7 +354,7 @@ async def test_overview_shows_quota_sizes_that_agree_with_percentage(
 
 @pytest.mark.parametrize("reasons", [("catching-up: 1 of 9 entries",), ()])
 async def test_page_renders_without_key_listing_while_node_catches_up(
-    client: httpx.AsyncClient, fake: FakeNode, reasons: tuple[str, ...]
+    client: httpx2.AsyncClient, fake: FakeNode, reasons: tuple[str, ...]
 ) -> None:
     fake.know("0xa", name="node2")
     fake.fall_behind()
@@ -366,7 +366,7 @@ async def test_page_renders_without_key_listing_while_node_catches_up(
 
 
 async def test_keys_page_explains_missing_list_if_cluster_refuses_to_admit_node(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.fall_behind()
     fake.set_overview(reasons=("refused: a cluster is there, but this node cannot join it: …",))
@@ -377,7 +377,7 @@ async def test_keys_page_explains_missing_list_if_cluster_refuses_to_admit_node(
 
 @pytest.mark.parametrize("lack", [{"complete": False}, {"damaged": 1}])
 async def test_keys_page_warns_of_missing_keys_if_data_is_incomplete_or_corrupt(
-    client: httpx.AsyncClient, fake: FakeNode, lack: dict[str, object]
+    client: httpx2.AsyncClient, fake: FakeNode, lack: dict[str, object]
 ) -> None:
     assert "Keys may be missing" not in await page(client, "?view=keys")
     fake.set_overview(**lack)
@@ -386,7 +386,7 @@ async def test_keys_page_warns_of_missing_keys_if_data_is_incomplete_or_corrupt(
     assert "There are no keys" not in text
 
 
-async def test_status_page_serves_head_and_rejects_post(client: httpx.AsyncClient) -> None:
+async def test_status_page_serves_head_and_rejects_post(client: httpx2.AsyncClient) -> None:
     head = await client.head("/")
     assert (head.status_code, head.content) == (200, b"")
     assert int(head.headers["Content-Length"]) > 1_000
@@ -395,7 +395,7 @@ async def test_status_page_serves_head_and_rejects_post(client: httpx.AsyncClien
 
 
 async def test_status_page_returns_503_if_no_node_is_running(
-    configure: Callable[..., httpx.AsyncClient],
+    configure: Callable[..., httpx2.AsyncClient],
 ) -> None:
     answer = await configure().get("/")
     assert answer.status_code == 503
@@ -406,7 +406,7 @@ async def test_status_page_returns_503_if_no_node_is_running(
 
 
 async def test_status_page_returns_503_while_node_is_unavailable(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.unavailable = Unavailable("the view does not answer")
     answer = await client.get("/")
@@ -414,17 +414,17 @@ async def test_status_page_returns_503_while_node_is_unavailable(
     assert "the view does not answer" in answer.text
 
 
-async def test_status_page_rejects_unknown_host_header(client: httpx.AsyncClient) -> None:
+async def test_status_page_rejects_unknown_host_header(client: httpx2.AsyncClient) -> None:
     assert (await client.get("/", headers={"Host": "evil.example"})).status_code == 400
 
 
-async def test_favicon_redirects_to_static_icon(client: httpx.AsyncClient) -> None:
+async def test_favicon_redirects_to_static_icon(client: httpx2.AsyncClient) -> None:
     answer = await client.get("/favicon.ico")
     assert (answer.status_code, answer.headers["Location"]) == (302, "/static/gossip/icon.svg")
 
 
 async def test_tags_are_escaped_and_members_can_be_searched_by_tag(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.know("0xa", tags={"role": "signer", "note": f"{HOSTILE}\u202e"})
     fake.know("0xb", tags={"role": "idle"})
@@ -439,7 +439,7 @@ async def test_tags_are_escaped_and_members_can_be_searched_by_tag(
 
 @pytest.mark.parametrize("view", VIEWS)
 async def test_every_view_shows_node_name_and_health_warnings(
-    client: httpx.AsyncClient, fake: FakeNode, view: str
+    client: httpx2.AsyncClient, fake: FakeNode, view: str
 ) -> None:
     fake.set_overview(me=msgspec.structs.replace(ME, name="node1"))
     text = await page(client, f"?view={view}")
@@ -456,7 +456,7 @@ async def test_every_view_shows_node_name_and_health_warnings(
 
 
 async def test_members_and_entries_views_show_only_relevant_health_reasons(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.set_overview(reasons=("slow: node2", "damaged: k"), damaged=1)
     fake.partial = True
@@ -471,7 +471,7 @@ async def test_members_and_entries_views_show_only_relevant_health_reasons(
 
 
 async def test_overview_counts_members_and_encrypted_connections(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     for status, link in (("active", "keys"), ("active", "none"), ("suspected", None)):
         fake.know(f"0x{len(fake.views)}", status)
@@ -517,7 +517,7 @@ GIVES_UP = {"bootstrap_peers": ("ws://b/ws",), "found_after_given": True}
     ],
 )
 async def test_overview_shows_settings_without_revealing_tokens(
-    configure: Callable[..., httpx.AsyncClient],
+    configure: Callable[..., httpx2.AsyncClient],
     fake: FakeNode,
     changes: dict[str, object],
     said: str,
@@ -531,7 +531,7 @@ async def test_overview_shows_settings_without_revealing_tokens(
 
 @pytest.mark.parametrize("view", VIEWS)
 async def test_missing_worker_is_reported_once_and_marks_page_stale(
-    client: httpx.AsyncClient, fake: FakeNode, view: str
+    client: httpx2.AsyncClient, fake: FakeNode, view: str
 ) -> None:
     assert "data-stale" not in await page(client, f"?view={view}")
     fake.set_overview(reasons=("worker: no answer",))
@@ -543,7 +543,7 @@ async def test_missing_worker_is_reported_once_and_marks_page_stale(
 
 
 async def test_advice_for_missing_worker_allows_for_worker_that_is_loading(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.set_overview(reasons=("worker: no answer",))
     text = plain(await page(client, "?view=overview"))
@@ -553,7 +553,7 @@ async def test_advice_for_missing_worker_allows_for_worker_that_is_loading(
 
 @pytest.mark.parametrize("view", VIEWS)
 async def test_every_view_requires_token_if_reads_are_restricted(
-    configure: Callable[..., httpx.AsyncClient], fake: FakeNode, view: str
+    configure: Callable[..., httpx2.AsyncClient], fake: FakeNode, view: str
 ) -> None:
     client = configure(read_access="token", api_tokens=frozenset({"a-secret"}))
     assert (await client.get(f"/?view={view}")).status_code == 401
@@ -561,7 +561,7 @@ async def test_every_view_requires_token_if_reads_are_restricted(
 
 
 async def test_services_view_groups_members_by_tag(
-    client: httpx.AsyncClient, fake: FakeNode
+    client: httpx2.AsyncClient, fake: FakeNode
 ) -> None:
     fake.set_overview(me=msgspec.structs.replace(ME, name="me", tags={"role": "signer"}))
     for number, status in enumerate(["active"] * 7 + ["suspected", "inactive"]):
@@ -575,7 +575,7 @@ async def test_services_view_groups_members_by_tag(
 
 
 async def test_templates_log_no_missing_variable_tracebacks_at_debug_level(
-    client: httpx.AsyncClient, fake: FakeNode, caplog: pytest.LogCaptureFixture
+    client: httpx2.AsyncClient, fake: FakeNode, caplog: pytest.LogCaptureFixture
 ) -> None:
     # At DEBUG level, Django logs a traceback for each undefined variable that a template uses.
     logger = logging.getLogger("django.template")

@@ -8,7 +8,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from unittest.mock import patch
 
-import httpx
+import httpx2
 import pytest
 from django.conf import global_settings
 from django.core.management import call_command
@@ -163,7 +163,7 @@ def test_app_behaves_identically_in_standalone_project_and_regular_site(projects
     results = []
     for project in projects:
         url = f"http://localhost:{project.port}"
-        with httpx.Client(base_url=url, timeout=60, trust_env=False) as web:
+        with httpx2.Client(base_url=url, timeout=60, trust_env=False) as web:
             results.append(habit(web, project))
     assert results[1] == results[0]
     assert results[2] == results[0]

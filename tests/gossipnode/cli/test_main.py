@@ -27,9 +27,9 @@ def loaded(script: Script, *arguments: str) -> set[str]:
 @pytest.mark.slow
 def test_commands_do_not_import_unneeded_packages(script: Script, node: NodeProcess) -> None:
     node.client.set("quick", 1)
-    assert {"django", "httpx"} & loaded(script, "--version") == set()
-    assert {"django", "httpx"} & loaded(script, "get", "quick", "--json") == {"httpx"}
-    assert "httpx" not in loaded(script, "key")
+    assert {"django", "httpx2"} & loaded(script, "--version") == set()
+    assert {"django", "httpx2"} & loaded(script, "get", "quick", "--json") == {"httpx2"}
+    assert "httpx2" not in loaded(script, "key")
     assert {"typer", "pydantic", "click", "rich"} & loaded(script, "get", "quick") == set()
 
 

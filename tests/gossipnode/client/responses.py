@@ -3,26 +3,28 @@
 import json
 from typing import Any
 
-import httpx
+import httpx2
 
 from gossip.utils.http_errors import error_json
 
 URL = "http://node.example:3001/gossip/data/k"
 
 
-def answer(status: int, body: object = None, method: str = "GET", **headers: str) -> httpx.Response:
+def answer(
+    status: int, body: object = None, method: str = "GET", **headers: str
+) -> httpx2.Response:
     """Return a response with this body. Any body other than bytes is encoded as JSON."""
     content = body if isinstance(body, bytes) else json.dumps(body).encode()
-    request = httpx.Request(method, URL)
-    return httpx.Response(status, content=content, headers=headers, request=request)
+    request = httpx2.Request(method, URL)
+    return httpx2.Response(status, content=content, headers=headers, request=request)
 
 
-def refused(status: int, message: str, method: str = "GET", reason: str = "") -> httpx.Response:
+def refused(status: int, message: str, method: str = "GET", reason: str = "") -> httpx2.Response:
     """Return the JSON error response with which a node rejects a request."""
     return answer(status, error_json(status, message, reason), method)
 
 
-def state(first: str, **values: Any) -> httpx.Response:
+def state(first: str, **values: Any) -> httpx2.Response:
     """Return a key listing with one entry of version 1 for each keyword argument.
 
     Each key starts with the prefix `first`. A value of None produces a tombstone.

@@ -5,7 +5,7 @@ import inspect
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
-import httpx
+import httpx2
 import pytest
 
 from gossipnode.client import AsyncClient, BadRequest
@@ -71,7 +71,7 @@ async def test_inspect_recognizes_iterator_as_async_generator(node, method):
 
 async def test_httpx_refuses_to_send_consumed_export_again(node):
     async with AsyncClient(url(node)) as client:
-        request = httpx.Request("PUT", url(node), content=client.export())
+        request = httpx2.Request("PUT", url(node), content=client.export())
         assert [line async for line in request.stream]
-        with pytest.raises(httpx.StreamConsumed):
+        with pytest.raises(httpx2.StreamConsumed):
             await request.aread()

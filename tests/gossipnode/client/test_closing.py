@@ -8,7 +8,7 @@ import threading
 from collections.abc import AsyncIterator
 from contextlib import aclosing
 
-import httpx
+import httpx2
 import pytest
 
 from gossipnode.client import AnswerLost, AsyncClient, BadRequest, Client, ClientError
@@ -37,7 +37,7 @@ def stream_is_idle(monkeypatch):
     handled that event, including any request that it makes in response.
     """
     idle = threading.Event()
-    iter_bytes, aiter_bytes = httpx.Response.iter_bytes, httpx.Response.aiter_bytes
+    iter_bytes, aiter_bytes = httpx2.Response.iter_bytes, httpx2.Response.aiter_bytes
 
     def chunk_handled(response):
         if response.headers.get("Content-Type") == "text/event-stream":
@@ -54,8 +54,8 @@ def stream_is_idle(monkeypatch):
                 yield chunk
                 chunk_handled(response)
 
-    monkeypatch.setattr(httpx.Response, "iter_bytes", observe)
-    monkeypatch.setattr(httpx.Response, "aiter_bytes", observe_async)
+    monkeypatch.setattr(httpx2.Response, "iter_bytes", observe)
+    monkeypatch.setattr(httpx2.Response, "aiter_bytes", observe_async)
     return idle.is_set
 
 

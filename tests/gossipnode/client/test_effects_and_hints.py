@@ -4,7 +4,7 @@ import os
 import pickle
 import traceback
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.utils.http_errors import HINTS, error_json
@@ -202,7 +202,7 @@ def test_connection_error_names_proxy_without_its_password(connect, use_proxy, s
 def test_error_response_names_proxy(connect, use_proxy, server):
     use_proxy(server.url)
     server.throttle(1, "50")
-    with pytest.raises(Unavailable, match=f"through the proxy {httpx.URL(server.url).host}:"):
+    with pytest.raises(Unavailable, match=f"through the proxy {httpx2.URL(server.url).host}:"):
         connect("http://node.invalid").get("k")
 
 

@@ -91,7 +91,7 @@ def test_100_open_queries_do_not_exhaust_connection_pool(
 ) -> None:
     client = connect(url(cluster.nodes[0]), retries=0)
     queries = client.listen("open")
-    # 100 queries and the listener need one connection more than httpx allows by default.
+    # 100 queries and the listener need one connection more than httpx2 allows by default.
     asked = [client.ask("open", number, wait=60) for number in range(100)]
     client.reply(heard(next(queries)), "first")
     assert next(asked[0]).value == "first"

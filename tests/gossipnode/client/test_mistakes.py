@@ -2,7 +2,7 @@
 
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 
-import httpx
+import httpx2
 import pytest
 
 from gossip import services
@@ -63,7 +63,7 @@ def test_batch_without_write_objects_shows_write(connect, server, writes):
 
 @pytest.mark.slow
 def test_hint_for_invalid_query_does_not_assume_body(node):
-    response = httpx.get(f"{url(node)}/gossip/state?limit=many", trust_env=False)
+    response = httpx2.get(f"{url(node)}/gossip/state?limit=many", trust_env=False)
     assert response.json()["reason"] == "invalid"
     assert "body" not in response.json()["hint"]
 

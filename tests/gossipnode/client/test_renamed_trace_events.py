@@ -1,9 +1,9 @@
-"""A write that was sent has an unknown effect, even if httpcore changes its trace events."""
+"""A write that was sent has an unknown effect, even if httpcore2 changes its trace events."""
 
 import asyncio
 
 import pytest
-from httpcore._trace import Trace
+from httpcore2._trace import Trace
 
 from gossipnode.client import AnswerLost, AsyncClient
 

@@ -1,6 +1,6 @@
 """How the client converts each HTTP response to a result or an exception."""
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.core.errors import WriteUnanswered
@@ -53,7 +53,7 @@ def test_successful_response_returns_json_fields() -> None:
     ids=lambda value: value.__name__ if isinstance(value, type) else str(value.status_code),
 )
 def test_error_response_raises_matching_exception(
-    response: httpx.Response, error: type[ClientError]
+    response: httpx2.Response, error: type[ClientError]
 ) -> None:
     with pytest.raises(ClientError) as raised:
         fields(response)
@@ -74,7 +74,9 @@ def test_redirect_error_includes_target_url() -> None:
         answer(503, {"reasons": ["quota: the state takes 150%", "starting: dialing"]}),
     ],
 )
-def test_ready_or_starting_node_counts_as_caught_up_with_cluster(readiness: httpx.Response) -> None:
+def test_ready_or_starting_node_counts_as_caught_up_with_cluster(
+    readiness: httpx2.Response,
+) -> None:
     require_caught_up(readiness)
 
 
@@ -88,12 +90,12 @@ def test_ready_or_starting_node_counts_as_caught_up_with_cluster(readiness: http
     ],
 )
 def test_lagging_or_stopping_node_does_not_count_as_caught_up_with_cluster(
-    readiness: httpx.Response,
+    readiness: httpx2.Response,
 ) -> None:
     with pytest.raises(Unavailable, match="has not caught up"):
         require_caught_up(readiness)
 
 
 def test_lost_response_to_query_reports_that_message_may_have_been_sent() -> None:
-    query = httpx.Request("POST", "http://node.example/gossip/messages?heartbeat=2")
+    query = httpx2.Request("POST", "http://node.example/gossip/messages?heartbeat=2")
     assert describe_doubt(query) == "the message may have been sent"

@@ -1,6 +1,6 @@
 """Which requests a client repeats after an error."""
 
-import httpx
+import httpx2
 import pytest
 
 from gossipnode.client import (
@@ -17,14 +17,14 @@ from gossipnode.client.failover import NodeSelector
 from gossipnode.client.retry import MAX_DELAY, Attempts, backoff
 from tests.gossipnode.client.responses import URL
 
-REQUEST = httpx.Request("GET", URL)
-NEVER_SENT = httpx.ConnectError("refused", request=REQUEST)
-LOST = httpx.ReadTimeout("timed out", request=REQUEST)
+REQUEST = httpx2.Request("GET", URL)
+NEVER_SENT = httpx2.ConnectError("refused", request=REQUEST)
+LOST = httpx2.ReadTimeout("timed out", request=REQUEST)
 
 
 @pytest.mark.parametrize("error", [NEVER_SENT, LOST, Unavailable("later")])
 def test_read_is_retried_up_to_retry_limit(
-    error: httpx.HTTPError | ClientError,
+    error: httpx2.HTTPError | ClientError,
 ) -> None:
     attempts = Attempts(NodeSelector(1), 2, 10.0, is_read=True)
     assert 0 < attempts.retry_delay(error) <= 0.1
@@ -52,12 +52,12 @@ def test_permanent_error_is_not_retried(error: ClientError) -> None:
     [
         (NEVER_SENT, Unreachable, "cannot reach http://node.example:3001: refused"),
         (LOST, AnswerLost, r"no answer from .* \(timed out\), so the write may have happened"),
-        (httpx.LocalProtocolError("no", request=REQUEST), BadRequest, r"can't be sent \(no\)"),
-        (httpx.DecodingError("zip", request=REQUEST), UnexpectedAnswer, "zip"),
+        (httpx2.LocalProtocolError("no", request=REQUEST), BadRequest, r"can't be sent \(no\)"),
+        (httpx2.DecodingError("zip", request=REQUEST), UnexpectedAnswer, "zip"),
     ],
 )
 def test_httpx_error_is_converted_to_descriptive_client_error(
-    error: httpx.HTTPError, meant: type[ClientError], text: str
+    error: httpx2.HTTPError, meant: type[ClientError], text: str
 ) -> None:
     with pytest.raises(meant, match=text) as raised:
         Attempts(NodeSelector(1), 0, 10.0, is_read=False).retry_delay(error)

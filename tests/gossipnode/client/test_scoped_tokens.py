@@ -1,6 +1,6 @@
 """Tests that the client never treats the keys that a scoped token can read as all keys."""
 
-import httpx
+import httpx2
 import pytest
 
 from gossipnode.client import Client, Refused, Write
@@ -44,7 +44,7 @@ def grant(file, address):
         new.rename(file)
 
         def readable():
-            response = httpx.get(f"{address}/gossip/state", headers={"Authorization": "Bearer w"})
+            response = httpx2.get(f"{address}/gossip/state", headers={"Authorization": "Bearer w"})
             return response.json().get("state", {}).get("readable")
 
         eventually(lambda: readable() == [prefix])

@@ -3,7 +3,7 @@
 import time
 from email.utils import formatdate
 
-import httpx
+import httpx2
 import pytest
 
 from gossipnode.cli.exit_codes import ExitCode
@@ -27,7 +27,7 @@ USES = {
     "watch": lambda client: next(client.watch(current=True)),
     "listen": lambda client: client.listen(),
 }
-DOWN = httpx.ConnectError("refused", request=httpx.Request("GET", URL))
+DOWN = httpx2.ConnectError("refused", request=httpx2.Request("GET", URL))
 
 
 def throttled(retry_after, **headers):

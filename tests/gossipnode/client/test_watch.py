@@ -5,7 +5,7 @@ import time
 from itertools import chain, repeat
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from gossipnode.client import (
@@ -37,7 +37,7 @@ def connect(following: Watcher[Change], *, resumed: bool = False, number: int = 
     return last
 
 
-def read(following: Watcher[Change], *pages: httpx.Response) -> list[Change]:
+def read(following: Watcher[Change], *pages: httpx2.Response) -> list[Change]:
     """Respond to the watch's listing requests with these pages, and return the reported changes."""
     received: list[Change] = []
     for page in pages:
@@ -216,7 +216,7 @@ def test_check_stream_raises_for_error_or_non_stream_response() -> None:
         check_stream(answer(200, b"<html>"))
 
 
-def listing(**entries: tuple[int, object]) -> httpx.Response:
+def listing(**entries: tuple[int, object]) -> httpx2.Response:
     """Return a key listing from `(version, value)` pairs. A value of None produces a tombstone."""
     data = {
         key: {"version": version} | ({} if value is None else {"value": value})
@@ -260,7 +260,7 @@ def test_watch_retries_same_node_on_first_read_timeout_and_fails_over_on_second(
     moved: Watcher[Change],
 ) -> None:
     read(moved, listing())
-    silence = httpx.ReadTimeout("timed out", request=httpx.Request("GET", URL))
+    silence = httpx2.ReadTimeout("timed out", request=httpx2.Request("GET", URL))
     assert (moved.retry_delay(silence), moved.node) == (0, 1)
     assert moved.request()["headers"] == {"Last-Event-ID": "e-0"}
     assert (moved.retry_delay(silence), moved.node) == (0, 0)

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 
-import httpx
+import httpx2
 
 from gossipnode.client.failover import Probe
 from tests.gossipnode.client.responses import answer
@@ -30,5 +30,5 @@ def respond(probes: Iterable[Probe], marks: Mapping[int, str]) -> list[int]:
         probed.append(probe.node)
         mark = marks.get(probe.node)
         response = answer(200, b"", "HEAD", **({"Gossip-Stale": mark} if mark else {}))
-        probe.finish(httpx.ReadTimeout("") if mark == SILENT else response)
+        probe.finish(httpx2.ReadTimeout("") if mark == SILENT else response)
     return probed

@@ -12,7 +12,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from devtools.demo_cluster import PORTS
@@ -81,7 +81,7 @@ def test_demo_starts_cluster_survives_worker_crash_and_cleans_up(temporary: Path
         admins = [f"{url}admin/" for url in re.findall(r"(http://localhost:\d+/) ", printed)]
         # One browser must stay logged in to all nodes at once, even though cookies are shared
         # between the ports of a host.
-        with httpx.Client(trust_env=False, timeout=60) as browser:
+        with httpx2.Client(trust_env=False, timeout=60) as browser:
             for admin in admins[:3]:
                 log_in(browser, admin, *login)
             assert [browser.get(admin).status_code for admin in admins] == [200] * PORTS
@@ -118,14 +118,14 @@ def test_demo_exits_with_error_if_port_is_in_use(temporary: Path) -> None:
         assert list(temporary.iterdir()) == []
 
 
-def log_in(browser: httpx.Client, admin: str, user: str, password: str) -> None:
+def log_in(browser: httpx2.Client, admin: str, user: str, password: str) -> None:
     url = f"{admin}login/"
     [token] = re.findall(r'csrfmiddlewaretoken" value="(\w+)', browser.get(url).text)
     browser.post(url, data={"username": user, "password": password, "csrfmiddlewaretoken": token})
 
 
 def curl(command: str) -> Any:
-    """Send the request of a curl command with httpx, because curl may not be installed."""
+    """Send the request of a curl command with httpx2, because curl may not be installed."""
     parser = ArgumentParser()
     parser.add_argument("url")
     parser.add_argument("-X", default="GET")
@@ -133,5 +133,5 @@ def curl(command: str) -> Any:
     parser.add_argument("-d")
     given = parser.parse_args(shlex.split(command)[1:])
     headers = [line.split(": ") for line in given.H]
-    answer = httpx.request(given.X, given.url, headers=headers, content=given.d, trust_env=False)
+    answer = httpx2.request(given.X, given.url, headers=headers, content=given.d, trust_env=False)
     return answer.json()

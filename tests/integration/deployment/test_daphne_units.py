@@ -10,7 +10,7 @@ import sys
 from contextlib import ExitStack, closing
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 from websockets.sync.client import connect
 
@@ -187,7 +187,7 @@ def assert_closed(server):
     """Assert that a machine outside the cluster can't read, write, log in or join."""
     assert server.public_ports() == {"0.0.0.0:3001"}
     url = f"http://{server.address}:3001"
-    with httpx.Client(base_url=url, trust_env=False, timeout=DEADLINE) as stranger:
+    with httpx2.Client(base_url=url, trust_env=False, timeout=DEADLINE) as stranger:
         assert stranger.get("/readyz").status_code == 200
         paths = *READS, "/metrics", "/admin/login/"
         assert {path: stranger.get(path).status_code for path in paths} == dict.fromkeys(paths, 403)

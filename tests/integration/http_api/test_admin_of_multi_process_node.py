@@ -2,7 +2,7 @@
 
 from contextlib import ExitStack, closing
 
-import httpx
+import httpx2
 import pytest
 
 from tests.integration.node_settings import SETTINGS
@@ -80,7 +80,7 @@ def test_admin_works_with_daphne_worker_redis_and_postgres(tmp_path, postgres_se
         worker.kill()
         eventually(lambda: 'class="warning"' in browser.get(f"{ENTRIES}add/"))
         for path in pages:
-            assert browser.status(path) in {httpx.codes.OK, httpx.codes.SERVICE_UNAVAILABLE}, path
+            assert browser.status(path) in {httpx2.codes.OK, httpx2.codes.SERVICE_UNAVAILABLE}, path
         refused = browser.post(f"{ENTRIES}add/", key="late", value="1", seen="0")
-        assert refused.status_code == httpx.codes.OK
+        assert refused.status_code == httpx2.codes.OK
         assert "errorlist" in refused.text

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 import schemathesis
 from hypothesis import HealthCheck, Phase, settings
@@ -122,7 +122,7 @@ def test_every_endpoint_rejects_oversized_body_with_documented_413(
 
 
 def test_missing_key_response_matches_openapi_document(node: NodeProcess) -> None:
-    answer = httpx.get(f"http://localhost:{node.port}/gossip/data/never-written", trust_env=False)
+    answer = httpx2.get(f"http://localhost:{node.port}/gossip/data/never-written", trust_env=False)
     compatible = "GOSSIP_COMPAT_MISSING_200" in node.settings
     assert answer.status_code == (200 if compatible else 404)
     schema["/gossip/data/{key}"]["GET"].validate_response(answer)
@@ -132,7 +132,7 @@ def test_missing_key_response_matches_openapi_document(node: NodeProcess) -> Non
 def test_send_message_responses_match_openapi_document(
     node: NodeProcess, more: dict[str, object], status: int
 ) -> None:
-    answer = httpx.post(
+    answer = httpx2.post(
         f"http://localhost:{node.port}/gossip/messages",
         json={"topic": "news", "value": 1} | more,
         headers={"Authorization": f"Bearer {node.settings.get('GOSSIP_API_TOKENS')}"},
@@ -145,7 +145,7 @@ def test_send_message_responses_match_openapi_document(
 
 def test_prometheus_targets_match_openapi_document(node: NodeProcess) -> None:
     url = f"http://localhost:{node.port}/gossip/peers/?format=prometheus"
-    schema["/gossip/peers/"]["GET"].validate_response(httpx.get(url, trust_env=False))
+    schema["/gossip/peers/"]["GET"].validate_response(httpx2.get(url, trust_env=False))
 
 
 def test_event_stream_has_documented_content_type_and_rejects_unknown_types(

@@ -4,7 +4,7 @@ import json
 import re
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.api.urls import VIEWS
@@ -80,8 +80,8 @@ def start_cluster(manual_shell: CheckoutShell) -> list[str]:
     """Start the two nodes of the quick start, and return their IDs once they are connected."""
     manual_shell.start_two_nodes()
     url = manual_shell.localize("http://localhost:3001/gossip/peers")
-    eventually(lambda: len(httpx.get(url).json()["peers"]) == 2)
-    return [member["nodeId"] for member in httpx.get(url).json()["peers"]]
+    eventually(lambda: len(httpx2.get(url).json()["peers"]) == 2)
+    return [member["nodeId"] for member in httpx2.get(url).json()["peers"]]
 
 
 class Reader:

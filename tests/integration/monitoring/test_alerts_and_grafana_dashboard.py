@@ -3,7 +3,7 @@
 import json
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
@@ -120,7 +120,7 @@ def test_web_process_reports_memory_and_cpu_time_of_worker(tmp_path):
     with ScaledNode(tmp_path / "scaled", web=1, workers=1) as scaled:
         [web], worker = scaled.web, scaled.active
         url = f"http://localhost:{web.port}/metrics"
-        families = text_string_to_metric_families(httpx.get(url, trust_env=False).text)
+        families = text_string_to_metric_families(httpx2.get(url, trust_env=False).text)
         found = {sample.name: sample.value for family in families for sample in family.samples}
         assert found["gossip_worker_resident_memory_bytes"] == pytest.approx(
             resident(worker.pid), rel=0.05

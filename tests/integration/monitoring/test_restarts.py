@@ -2,7 +2,7 @@
 
 import sys
 
-import httpx
+import httpx2
 import pytest
 
 from tests.support.docs.manual import code_blocks, text_of
@@ -19,7 +19,7 @@ CRASHES, STARTED = "gossip_recent_crashes", "gossip_server_start_timestamp_secon
 
 
 def metrics(node, prefix):
-    text = httpx.get(
+    text = httpx2.get(
         f"http://localhost:{node.port}/metrics", trust_env=False, timeout=DEADLINE
     ).text
     lines = (line.rsplit(" ", 1) for line in text.splitlines() if line.startswith(prefix))

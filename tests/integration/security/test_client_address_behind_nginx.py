@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-import httpx
+import httpx2
 import pytest
 
 from gossip.admin.login_limit import MAX_ATTEMPTS
@@ -69,11 +69,11 @@ class Deployment(NodeProcess):
     def serving(self, **settings):
         """Run the node, and yield a client that connects to it without nginx."""
         self.settings = {"GOSSIP_ALLOWED_HOSTS": NAME, **settings}
-        transport = httpx.HTTPTransport(uds=self.socket and str(self.socket), verify=False)
+        transport = httpx2.HTTPTransport(uds=self.socket and str(self.socket), verify=False)
         url = f"http://127.0.0.1:{self.port}"
         self.start()
         try:
-            with httpx.Client(base_url=url, transport=transport, timeout=60) as direct:
+            with httpx2.Client(base_url=url, transport=transport, timeout=60) as direct:
                 eventually(lambda: self._is_ready(direct))
                 yield direct
         finally:
@@ -82,7 +82,7 @@ class Deployment(NodeProcess):
 
     def _is_ready(self, direct):
         assert self.is_running, self.tail()
-        # Connect without httpx first, because it leaks a Unix socket if it can't connect.
+        # Connect without httpx2 first, because it leaks a Unix socket if it can't connect.
         with socket.socket(socket.AF_UNIX if self.socket else socket.AF_INET) as probe:
             if probe.connect_ex(str(self.socket) if self.socket else ("127.0.0.1", self.port)):
                 return False
@@ -100,10 +100,10 @@ def directory():
 def visitor(proxy, address):
     trust = proxy.trust
     trust.check_hostname = False
-    return httpx.Client(
+    return httpx2.Client(
         base_url=f"https://127.0.0.1:{proxy.port}",
         headers={"Host": NAME, "Origin": f"https://{NAME}"},
-        transport=httpx.HTTPTransport(verify=trust, local_address=address),
+        transport=httpx2.HTTPTransport(verify=trust, local_address=address),
         timeout=60,
     )
 

@@ -9,7 +9,7 @@ from http.client import HTTPSConnection
 from pathlib import Path
 from typing import NamedTuple
 
-import httpx
+import httpx2
 import pytest
 
 from tests.support.child_process import ROOT, run_command
@@ -120,4 +120,4 @@ def test_alternative_spellings_of_ws_path_do_not_bypass_certificate_check(
 def test_http_api_requires_no_client_certificate(site: Site) -> None:
     tls = ssl.create_default_context(cafile=site.files / "certificate.pem")
     url = f"https://localhost:{site.proxy.port}/gossip/health"
-    assert httpx.get(url, verify=tls, trust_env=False).status_code == 200
+    assert httpx2.get(url, verify=tls, trust_env=False).status_code == 200

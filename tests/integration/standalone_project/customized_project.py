@@ -2,7 +2,7 @@
 
 from contextlib import contextmanager
 
-import httpx
+import httpx2
 
 from tests.support.clients.admin_browser import NAME, PASSWORD
 from tests.support.nodes.node_process import Launch
@@ -87,7 +87,7 @@ def serving(directory, settings="", launch=Launch.RUNGOSSIP, prefix="", **variab
     node = Checkout(directory, APP, launch=launch, **variables)
     node.add({SETTINGS: settings})
     node.settings["PUBLIC_URL"] = url = f"http://localhost:{node.port}{prefix}"
-    with node, httpx.Client(base_url=url, timeout=60, trust_env=False) as web:
+    with node, httpx2.Client(base_url=url, timeout=60, trust_env=False) as web:
         web.node = node
         yield web
 

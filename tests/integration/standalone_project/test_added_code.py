@@ -6,7 +6,7 @@ This covers background jobs, logging, static files and the admin.
 import re
 from contextlib import contextmanager
 
-import httpx
+import httpx2
 import pytest
 from websockets.sync.client import connect
 
@@ -81,7 +81,9 @@ def wait_logged(node, text):
 
 @contextmanager
 def logged_in(node):
-    with httpx.Client(base_url=f"http://127.0.0.1:{node.port}", timeout=30, trust_env=False) as web:
+    with httpx2.Client(
+        base_url=f"http://127.0.0.1:{node.port}", timeout=30, trust_env=False
+    ) as web:
         page = web.get("/admin/login/").raise_for_status().text
         token = re.search(r'csrfmiddlewaretoken" value="(\w+)', page)[1]
         form = {"username": NAME, "password": PASSWORD, "csrfmiddlewaretoken": token}

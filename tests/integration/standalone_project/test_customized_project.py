@@ -7,7 +7,7 @@ import socket
 import sys
 from contextlib import ExitStack, closing
 
-import httpx
+import httpx2
 import pytest
 from websockets.exceptions import InvalidStatus
 from websockets.sync.client import connect
@@ -455,7 +455,7 @@ def test_steps_in_extend_guide_work(tmp_path):
         node.add({SETTINGS: permissions})
         node.stop()
         node.bring_up()
-        with httpx.Client(base_url=f"http://localhost:{node.port}", trust_env=False) as web:
+        with httpx2.Client(base_url=f"http://localhost:{node.port}", trust_env=False) as web:
             assert web.get("/gossip/data").status_code == 401
             assert web.get("/gossip/data", headers=BEARER).status_code == 200
             assert web.post("/orders", data={"item": "tea"}, headers=BEARER).status_code == 403
@@ -477,11 +477,11 @@ def _type(node, command, running):
 
 
 def _curl(words):
-    """Emulate a curl command from the manual with httpx, so that `make test` doesn't need curl."""
+    """Emulate a curl command from the manual with httpx2, so that `make test` doesn't need curl."""
     options = {word: after for word, after in itertools.pairwise(words) if word[0] == "-"}
     [url] = [word for word in words if word.startswith("http")]
     header = options.get("-H", "Content-Type: application/x-www-form-urlencoded").split(": ")
     method = options.get("-X", "POST" if "-d" in options else "GET")
-    return httpx.request(
+    return httpx2.request(
         method, url, content=options.get("-d"), headers=[header], trust_env=False
     ).text

@@ -8,7 +8,7 @@ import shutil
 import sys
 from contextlib import ExitStack, closing
 
-import httpx
+import httpx2
 import pytest
 
 from tests.support.child_process import ROOT, run_command
@@ -129,7 +129,7 @@ def test_documented_procedure_restores_rows_from_backup_after_disk_loss(tmp_path
             shop.client.set("gone", 1)
             shop.manage("gossip", "backup", str(shop.cwd / "backups/monday"))
             eventually(lambda: peer.client.data() == {"flag": 1, "gone": 1})
-        assert httpx.delete(
+        assert httpx2.delete(
             f"http://localhost:{peer.port}/gossip/data/gone", trust_env=False
         ).is_success
         shop.add({SETTINGS: SEPARATE, DROP_FILE: DROP})
@@ -288,7 +288,7 @@ def test_three_nodes_sharing_project_postgres_replicate_during_database_outage(
 
         def is_logged_in(web):
             url = f"http://localhost:{web.port}/admin/"
-            return httpx.get(url, cookies=browser._http.cookies, trust_env=False).is_success
+            return httpx2.get(url, cookies=browser._http.cookies, trust_env=False).is_success
 
         a.manage("migrate")
         start(a, b, c)

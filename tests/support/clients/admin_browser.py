@@ -2,7 +2,7 @@
 
 import re
 
-import httpx
+import httpx2
 
 from tests.support.child_process import run_python
 from tests.support.nodes.node_process import NodeProcess
@@ -18,7 +18,7 @@ class Browser:
 
     def __init__(self, node: NodeProcess) -> None:
         # A login hashes its password, which takes many seconds on a busy machine.
-        self._http = httpx.Client(
+        self._http = httpx2.Client(
             base_url=f"http://localhost:{node.port}", follow_redirects=True, timeout=DEADLINE
         )
 
@@ -34,7 +34,7 @@ class Browser:
         """Return the status code of a page, after following any redirects."""
         return self._http.get(path).status_code
 
-    def post(self, path: str, *, to: str | None = None, **fields: str) -> httpx.Response:
+    def post(self, path: str, *, to: str | None = None, **fields: str) -> httpx2.Response:
         """Submit the form on the page at `path`. Pass `to` if the form posts to another path."""
         token = TOKEN.search(self.get(path))
         assert token is not None
@@ -42,7 +42,7 @@ class Browser:
         data = {"csrfmiddlewaretoken": token[1], **fields}
         return self._http.post(to or path, data=data, headers=origin)
 
-    def log_in(self) -> httpx.Response:
+    def log_in(self) -> httpx2.Response:
         return self.post("/admin/login/?next=/admin/", username=NAME, password=PASSWORD)
 
 

@@ -4,7 +4,7 @@ import dataclasses
 from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Any, cast
 
-import httpx
+import httpx2
 import pytest
 from django.conf import settings
 from django.test import override_settings
@@ -14,7 +14,7 @@ from gossip.runtime import registry
 from tests.support.fakes.fake_node import FakeHandle, FakeNode
 from tests.support.waiting import DEADLINE
 
-type Configure = Callable[..., httpx.AsyncClient]
+type Configure = Callable[..., httpx2.AsyncClient]
 
 
 @pytest.fixture(autouse=True)
@@ -48,16 +48,16 @@ def configure() -> Iterator[Configure]:
     """A factory that overrides node settings and returns an HTTP client with the given address."""
     overrides: list[override_settings] = []
 
-    def make(*, address: str = "127.0.0.1", **changes: Any) -> httpx.AsyncClient:
+    def make(*, address: str = "127.0.0.1", **changes: Any) -> httpx2.AsyncClient:
         node = dataclasses.replace(settings.GOSSIP, **changes)
         override = override_settings(GOSSIP=node)
         override.enable()
         overrides.append(override)
         # Create the handler after overriding the settings, which its middleware reads only once.
-        transport = httpx.ASGITransport(
+        transport = httpx2.ASGITransport(
             cast("Any", ApiHandler()), client=(address, 50_000), raise_app_exceptions=False
         )
-        return httpx.AsyncClient(transport=transport, base_url="http://localhost:3001")
+        return httpx2.AsyncClient(transport=transport, base_url="http://localhost:3001")
 
     yield make
     for override in reversed(overrides):
@@ -65,6 +65,6 @@ def configure() -> Iterator[Configure]:
 
 
 @pytest.fixture
-def client(configure: Configure, fake: FakeNode) -> httpx.AsyncClient:
+def client(configure: Configure, fake: FakeNode) -> httpx2.AsyncClient:
     """An HTTP client on loopback, for a node with default settings."""
     return configure()

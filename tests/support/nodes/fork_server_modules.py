@@ -32,7 +32,7 @@ for name in (
     "twisted.internet.asyncioreactor",
     "twisted.internet.endpoints",
     "twisted.web.http",
-    "httpx",
+    "httpx2",
     "rich.console",
     "typer",
     "gossip.conf",

@@ -1,6 +1,6 @@
 """A copy of the standalone project to which a user has added a `shop` app with a model."""
 
-import httpx
+import httpx2
 
 from tests.support.clients.admin_browser import NAME, PASSWORD
 from tests.support.docs.manual import python_files
@@ -72,7 +72,7 @@ class Migration(migrations.Migration):
 
     def order(self):
         """Place an order, and return the status."""
-        return httpx.post(f"http://localhost:{self.port}/orders", trust_env=False).status_code
+        return httpx2.post(f"http://localhost:{self.port}/orders", trust_env=False).status_code
 
     def orders(self):
         return self.client.get("/orders").json

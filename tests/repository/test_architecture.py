@@ -1,15 +1,25 @@
-"""Checks the import rules in the source code: a layer may import only from layers below it."""
+"""Checks the import rules in the source code: a layer may import only from layers below it.
+
+A `lazy import` counts like any other, because it delays a dependency and doesn't remove it. So does
+an import in a function or in a `TYPE_CHECKING` block.
+"""
 
 import ast
+import subprocess
 import sys
 from collections.abc import Iterator, Mapping
+from functools import cache
 from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 
 import pytest
 
 ROOT = Path(__file__).parents[2]
-MODULES = sorted((ROOT / "gossip").rglob("*.py"))
+MODULES = {
+    ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__"): path
+    for package in ("gossip", "gossipnode")
+    for path in sorted((ROOT / package).rglob("*.py"))
+}
 
 MAY_IMPORT: dict[str, set[str]] = {
     "version": set(),
@@ -56,25 +66,15 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("transfer", "utils"),
     },
     "scaled": {"host"},
+    "gossip": {"host", "utils"},
+    "client": {"utils"},
+    "cli": {"client", "conf", "core", "formats", "management", "transfer", "utils"},
 }
-"""Maps each layer (a top-level module or package of `gossip`) to the layers that it may import."""
+"""Maps each layer to the layers that it may import.
 
-OF_THE_NODE: dict[str, set[str]] = {
-    "client": {"gossip.__version__", "gossip.utils.loopback", "gossip.utils.redaction", "httpx2"},
-    "cli": {
-        *("gossip.__version__", "gossip.utils.escaping", "gossip.management.running"),
-        "gossip.utils.prefixes",
-        # Only `health` loads this, and only on a terminal.
-        "gossip.utils.health_advice",
-        # Only the commands that don't work on Windows load this.
-        "gossip.utils.posix",
-        # Only `import` and `export` load these.
-        *("gossip.conf.dotenv", "gossip.core", "gossip.transfer"),
-        "gossipnode.client",
-        *("django.core.management", "rich", "typer"),
-    },
-}
-"""What each package of `gossipnode` may import, in addition to itself and the standard library."""
+The layers are the top-level modules and packages of `gossip`, `gossip/__init__.py` itself, and the
+`client` and `cli` packages of `gossipnode`.
+"""
 
 THIRD_PARTY_OF_CORE = {"cryptography", "msgspec", "rfc8785", "sortedcontainers"}
 IMPURE = {
@@ -91,13 +91,18 @@ PURE_PART = {
 """The only names that the core may use from these modules. Others use a clock or global state."""
 
 
-def layer(path: Path) -> str:
-    return layer_of(".".join(path.relative_to(ROOT).with_suffix("").parts))
+@cache
+def source(module: str) -> ast.Module:
+    return ast.parse(MODULES[module].read_text())
 
 
-def layer_of(name: str) -> str:
+def layer(name: str) -> str:
+    """Return the layer of a module or of a name in it. The standalone project is `gossipnode`."""
+    package, top, *_ = *name.split("."), ""
+    if package == "gossipnode":
+        return top if top in {"cli", "client"} else package
     # The file formats are a lower layer than the rest of `transfer`, because `stores` uses them.
-    return "formats" if name.startswith("gossip.transfer.formats") else name.split(".")[1]
+    return "formats" if name.startswith("gossip.transfer.formats") else top or package
 
 
 def imports(tree: ast.AST) -> Iterator[str]:
@@ -112,33 +117,18 @@ def imports(tree: ast.AST) -> Iterator[str]:
 
 def upward(tree: ast.AST, importer: str) -> list[str]:
     """Return the imports that `MAY_IMPORT` doesn't allow for the layer `importer`."""
-    allowed = MAY_IMPORT[importer] | {importer, "version", "__version__"}
-    own = (name for name in imports(tree) if name.startswith(("gossip.", "gossipnode")))
-    return [name for name in own if name.startswith("gossipnode") or layer_of(name) not in allowed]
-
-
-def foreign(tree: ast.AST, package: str) -> list[str]:
-    """Return the imports that `OF_THE_NODE` doesn't allow for this package of `gossipnode`."""
-    allowed = tuple(OF_THE_NODE[package] | {f"gossipnode.{package}"})
-    return [
-        name
-        for name in imports(tree)
-        if name.partition(".")[0] not in sys.stdlib_module_names
-        and not f"{name}.".startswith(tuple(f"{each}." for each in allowed))
-    ]
+    allowed = MAY_IMPORT[importer] | {importer, "gossip", "version", "__version__"}
+    own = (name for name in imports(tree) if name.partition(".")[0] in MODULES)
+    return [name for name in own if layer(name) not in allowed]
 
 
 def import_graph() -> dict[str, set[str]]:
-    """Map each of our modules to those of our modules that it imports, even inside functions."""
-    paths = {
-        ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__"): path
-        for path in (*MODULES, *(ROOT / "gossipnode").rglob("*.py"))
-    }
+    """Map each of our modules to those of our modules that it imports."""
     graph = {}
-    for module, path in paths.items():
-        names = imports(ast.parse(path.read_text()))
-        imported = {name if name in paths else name.rpartition(".")[0] for name in names}
-        graph[module] = (imported & paths.keys()) - {module}
+    for module in MODULES:
+        names = set(imports(source(module))) - {"gossip.__version__"}
+        imported = {name if name in MODULES else name.rpartition(".")[0] for name in names}
+        graph[module] = (imported & MODULES.keys()) - {module}
     return graph
 
 
@@ -169,72 +159,60 @@ def impure(tree: ast.AST) -> list[str]:
     return found
 
 
-@pytest.mark.parametrize("path", MODULES, ids=lambda path: str(path.relative_to(ROOT)))
-def test_each_layer_imports_only_from_lower_layers(path: Path) -> None:
-    if path.parent == ROOT / "gossip" and path.name == "__init__.py":
-        # `gossip/__init__.py` must import almost nothing, so that reading the version doesn't need
-        # Django.
-        at_once = [
-            node
-            for node in ast.parse(path.read_text()).body
-            if isinstance(node, ast.Import | ast.ImportFrom)
-        ]
-        assert list(imports(ast.Module(at_once, []))) == [
-            "typing.TYPE_CHECKING",
-            "gossip.version.__version__",
-        ]
-    else:
-        assert upward(ast.parse(path.read_text()), layer(path)) == []
+@pytest.mark.parametrize("module", [name for name in MODULES if layer(name) != "gossipnode"])
+def test_each_layer_imports_only_from_lower_layers(module: str) -> None:
+    assert upward(source(module), layer(module)) == []
 
 
 def test_modules_have_no_import_cycles() -> None:
-    graph = import_graph()
-    assert "gossip.host.entry.wsgi" in graph["gossip"], "imports within functions count"
-    assert cycle(graph) == []
+    assert cycle(import_graph()) == []
 
 
 def test_allowed_layer_dependencies_have_no_cycles() -> None:
     assert cycle(MAY_IMPORT) == []
 
 
-@pytest.mark.parametrize("package", OF_THE_NODE)
-def test_client_and_cli_import_only_allowed_modules(package: str) -> None:
-    modules = sorted((ROOT / "gossipnode" / package).glob("*.py"))
-    assert modules
-    assert [
-        name for path in modules for name in foreign(ast.parse(path.read_text()), package)
-    ] == []
+def test_client_does_not_depend_on_django() -> None:
+    graph = import_graph()
+    used = [module for module in MODULES if layer(module) == "client"]
+    for module in used:
+        used.extend(graph[module].difference(used))
+    packages = {name.partition(".")[0] for module in used for name in imports(source(module))}
+    assert "django" not in packages
 
 
-@pytest.mark.parametrize(
-    "path",
-    [path for path in MODULES if layer(path) == "core"],
-    ids=lambda path: str(path.relative_to(ROOT)),
-)
-def test_core_uses_no_clock_global_randomness_or_io(path: Path) -> None:
-    assert impure(ast.parse(path.read_text())) == []
+@pytest.mark.parametrize("module", ["gossip", "gossipnode.client", "gossipnode.cli.main"])
+def test_import_does_not_load_django(module: str) -> None:
+    program = f"import sys; sys.modules['django'] = None; import {module}"
+    subprocess.run([sys.executable, "-c", program], cwd=ROOT, check=True)
+
+
+@pytest.mark.parametrize("module", [name for name in MODULES if layer(name) == "core"])
+def test_core_uses_no_clock_global_randomness_or_io(module: str) -> None:
+    assert impure(source(module)) == []
 
 
 def test_only_client_identity_module_reads_client_address() -> None:
     names = {"REMOTE_ADDR", "x-forwarded-for", "X-Forwarded-For", "HTTP_X_FORWARDED_FOR"}
     readers = {
-        str(path.relative_to(ROOT))
-        for path in MODULES
-        for node in ast.walk(ast.parse(path.read_text()))
+        module
+        for module in MODULES
+        for node in ast.walk(source(module))
         if isinstance(node, ast.Constant) and node.value in names
     }
-    assert readers == {"gossip/utils/client_identity.py"}
+    assert readers == {"gossip.utils.client_identity"}
 
 
 def test_import_checkers_detect_violations_without_false_positives() -> None:
-    late = ast.parse("import gossip.core\ndef late():\n    from gossip.stores import journal")
-    assert upward(late, "api") == ["gossip.stores.journal"]
-    assert foreign(ast.parse("import django, httpx2, json"), "client") == ["django"]
+    for statement in ("from", "lazy from", "def late(): from"):
+        tree = ast.parse(f"import gossip.core, json\n{statement} gossip.stores import journal")
+        assert upward(tree, "api") == ["gossip.stores.journal"]
+    assert upward(ast.parse("import gossipnode.settings"), "cli") == ["gossipnode.settings"]
     assert set(cycle({"a": {"b"}, "b": {"c"}, "c": {"a"}, "d": {"a"}})) == {"a", "b", "c"}
-    source = """
+    program = """
 import random, time
 from random import Random, choice
 def allowed(rng: random.Random): return rng.random()
 def forbidden(): return random.random(), open("x")
 """
-    assert sorted(impure(ast.parse(source))) == ["open", "random.choice", "random.random", "time"]
+    assert sorted(impure(ast.parse(program))) == ["open", "random.choice", "random.random", "time"]

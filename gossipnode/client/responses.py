@@ -1,9 +1,7 @@
 """Parses responses: returns the fields of a success, and raises the error for a failure."""
 
 import json
-import logging
 import re
-from contextlib import suppress
 from typing import Any, Final, get_args
 
 import httpx2
@@ -48,7 +46,6 @@ _INCLUDE_URLS: Final = (
     ' path("cluster/", include("gossip.urls")), the node\'s URL is http://localhost:8000/cluster.'
 )
 
-_log = logging.getLogger("gossipnode.client")
 
 _ERROR_BY_STATUS: Final[dict[int, type[ClientError]]] = {
     **dict.fromkeys((400, 413, 414, 415, 431), BadRequest),
@@ -87,27 +84,6 @@ def require_caught_up(readiness: httpx2.Response) -> None:
     # `stopping` doesn't say whether it has caught up.
     if not (payload.get("ready") or ("starting" in words and not words & _CATCHING_UP)):
         raise not_caught_up("behind")
-
-
-def log_warnings(response: httpx2.Response) -> None:
-    """Log the warnings about changed values that a node of 0.13.0 sends."""
-    warnings = _object(response).get("warnings") if b'"warnings"' in response.content else None
-    _log_each(warnings)
-
-
-def log_query_warnings(response: httpx2.Response) -> None:
-    """Log the warnings about a query, which a node of 0.13.0 sends in a header."""
-    with suppress(ValueError):
-        _log_each(json.loads(response.headers.get("Gossip-Warnings", "[]")))
-
-
-def _log_each(warnings: object) -> None:
-    for warning in warnings if isinstance(warnings, list) else ():
-        match warning:
-            case {"key": str(key), "message": str(message)}:
-                _log.warning("%r: %s", key, message)
-            case {"message": str(message)}:
-                _log.warning("%s", message)
 
 
 def require_route(response: httpx2.Response, ability: str) -> None:

@@ -13,14 +13,12 @@ from gossipnode.client import (
     MemberMissing,
     Message,
     Unavailable,
-    Unconfirmed,
     UnexpectedAnswer,
     Unsupported,
     Write,
     batches,
     endpoints,
     in_batches,
-    messages,
 )
 from tests.gossipnode.client.both_clients import Connect
 from tests.gossipnode.client.responses import answer, refused
@@ -186,21 +184,3 @@ def test_number_that_would_be_rounded_raises_bad_request(connect, node):
             call()
         assert (raised.value.reason, raised.value.effect) == ("invalid", "none")
     assert list(client.entries("rounded/")) == []
-
-
-def test_client_logs_warnings_from_release_0_13(caplog):
-    call = endpoints.set_value("k", 2**60 + 1, ttl=None, if_version=None)
-    body = {"success": True, "version": 1, "warnings": [{"key": "k", "message": "Rounded"}]}
-    assert call.parse_response(answer(201, body, "POST")).value == 1152921504606847000
-    headers = {"Content-Type": "text/event-stream", "Gossip-Warnings": '[{"message": "Changed"}]'}
-    messages.check_events(answer(200, b"", "POST", **headers))
-    assert caplog.messages == ["'k': Rounded", "Changed"]
-
-
-def test_response_warnings_are_logged_even_if_replication_times_out(
-    caplog: pytest.LogCaptureFixture,
-) -> None:
-    body = {"success": False, "error": "Late", "copies": 1, "warnings": [{"message": "Rounded"}]}
-    with pytest.raises(Unconfirmed):
-        batches.batch([Write("k", 2**60)], 2).parse_response(answer(504, body, "POST"))
-    assert caplog.messages == ["Rounded"]

@@ -119,8 +119,6 @@ TEMPLATES = [
 # `gossip.host.static_files` serves static files directly from the apps' directories.
 STATIC_URL = f"{GOSSIP.path_prefix}/static/"
 
-DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
-
 # Browsers share cookies between ports, so nodes on one host need different cookie names. The names
 # contain the public URL's port, if it has one, because that is the same in all its processes.
 # If your JavaScript reads the `csrftoken` cookie, set CSRF_COOKIE_NAME = "csrftoken". For a login

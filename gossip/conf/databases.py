@@ -190,5 +190,5 @@ def _require_driver() -> None:
         raise ConfigurationError(
             "The node is configured to use PostgreSQL, but the driver can't be imported"
             f" ({' '.join(str(error).split())}). Install it with `pip install"
-            " 'psycopg[binary]>=3.2'`."
+            " 'psycopg[binary]'`."
         ) from None

@@ -2,8 +2,7 @@
 
 A subscriber only waits for messages, so after a failover it would listen to the old server forever.
 TCP connections therefore send pings. TCP keepalive isn't enough: the kernel of a frozen server or
-of a proxy still responds, and redis-py before 8.2 blocks the event loop when the kernel times a
-connection out.
+of a proxy still responds.
 """
 
 from typing import Any, Final

@@ -61,4 +61,3 @@ DATABASES = {
 }
 STATIC_URL = "static/"
 LOGIN_URL = "admin:login"
-DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"

@@ -83,10 +83,7 @@ async def open_redis(url: str) -> AsyncIterator[Redis]:
     async with AsyncExitStack() as held:
         if parsed.service is not None:
             sentinel = Sentinel(parsed.hosts, sentinel_kwargs=sentinel_options(parsed))
-            # Close the connections to the Sentinels ourselves, because only recent releases of
-            # redis-py do so.
-            for connection in sentinel.sentinels:
-                held.push_async_callback(connection.aclose)
+            held.push_async_callback(sentinel.aclose)
             client: Redis = sentinel.master_for(parsed.service, **options)
         elif parsed.path is not None:
             client = Redis(unix_socket_path=parsed.path, **options)

@@ -224,10 +224,10 @@ class _Request(WebRequest):  # type: ignore[misc] # Daphne has no types
     def process(self) -> Any:
         """Handle a request or a WebSocket handshake, unless it tries to change `root_path`.
 
-        Daphne takes `root_path` from a header that any client can send, and Django removes that
-        prefix before resolving the path. A client could therefore request `/x/metrics` to bypass a
-        proxy that blocks `/metrics`. The application can't check this itself, because Daphne
-        doesn't pass the header on.
+        With `--proxy-headers`, Daphne takes `root_path` from a header that any client can send, and
+        Django removes that prefix before resolving the path. A client could therefore request
+        `/x/metrics` to bypass a proxy that blocks `/metrics`. The application can't check this
+        itself, because Daphne doesn't pass the header on.
         """
         values = self.requestHeaders.getRawHeaders(ROOT_PATH_HEADER, [])
         if all(unquote(value) == settings.GOSSIP.path_prefix for value in values):
@@ -247,15 +247,6 @@ class _Request(WebRequest):  # type: ignore[misc] # Daphne has no types
         if limit is None or self._stored <= limit:
             self._stored += len(data)
             super().handleContentChunk(data)
-
-    def handle_exception(self, exception: Exception) -> None:
-        """Close the connection if the application fails in the middle of its response."""
-        try:
-            super().handle_exception(exception)
-        except ValueError:
-            # Daphne tried to send a 500 after the response had started. If this error propagated,
-            # it would permanently stop Daphne's periodic cleanup task.
-            self.loseConnection()
 
 
 class _Output:

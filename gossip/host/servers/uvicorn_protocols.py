@@ -260,16 +260,14 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         super().connection_made(transport)
         self._feed()
 
-    def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002
+    def connection_lost(self, exc: Exception | None) -> None:
         """Stop counting the socket and release its resources, however the connection ended."""
         self.sockets.remove(self.socket)
         # Break the reference cycle, so that the buffers are freed immediately rather than by the
         # garbage collector.
         self._state.clear()
         if self._serving:
-            # Don't pass the exception on. After an error such as a reset, uvicorn would leave its
-            # keep-alive timer running, which keeps this object in memory for ten minutes.
-            super().connection_lost(None)
+            super().connection_lost(exc)
 
     def pause_writing(self) -> None:
         """Pause the response, and count it towards `MAX_BLOCKED` unless it is an event stream."""
@@ -436,7 +434,7 @@ class WebSocketProtocol(BudgetedReads, WebSocketsSansIOProtocol, asyncio.Buffere
         self._pongs = 0
 
     def connection_made(self, transport: Any) -> None:
-        """Set a handshake deadline, since uvicorn never answers a handshake it can't parse."""
+        """Set a deadline for the handshake, because uvicorn has none."""
         self._transport: asyncio.Transport = transport
         # Restore asyncio's default buffer limits. The node has its own limits for peers.
         self._transport.set_write_buffer_limits()

@@ -131,8 +131,6 @@ def test_other_channel_layers_cause_no_socket_timeout_warning(
 
 
 @pytest.mark.full
-# channels-redis 4.2.1 calls this deprecated method of Channels.
-@pytest.mark.filterwarnings("ignore:valid_channel_name is deprecated:DeprecationWarning")
 async def test_socket_timeout_warning_appears_only_if_idle_redis_layer_really_times_out(
     settings: Settings,
 ) -> None:

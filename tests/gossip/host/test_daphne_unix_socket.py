@@ -70,7 +70,7 @@ def test_daphne_refuses_path_that_another_daphne_has_claimed(path, tmp_path):
 
 @pytest.mark.full
 def test_plain_daphne_replaces_socket_of_killed_node(path, tmp_path):
-    """Releases before 0.12.0 rely on Twisted's lock, as Daphne does without gossipnode."""
+    """Without gossipnode, Daphne relies on Twisted's lock."""
     with BackgroundProcess(daphne("-u", path), env=environment(), cwd=tmp_path) as process:
         process.wait_for("event=listening")
         process.kill()

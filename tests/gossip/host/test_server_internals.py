@@ -81,12 +81,6 @@ def test_renamed_server_internal_prevents_startup_with_one_line_error(
     assert f" lacks {named}" in line
 
 
-def test_startup_check_fails_if_server_api_does_not_accept_required_keyword_argument():
-    check({"twisted.web.http:Request": Needs(accepts="parsePOSTFormSubmission")})
-    with pytest.raises(ConfigurationError, match=r"lacks absent in twisted\.web\.http:Request"):
-        check({"twisted.web.http:Request": Needs(accepts="absent")})
-
-
 # Marked `full` to keep it out of the weekly CI job that upgrades the versions in `constraints.txt`.
 @pytest.mark.full
 @pytest.mark.parametrize("package", TESTED)

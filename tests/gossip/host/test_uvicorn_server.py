@@ -280,7 +280,7 @@ async def test_non_http_protocols_on_plain_port_are_rejected_and_logged_once(
         for first in b"PROXY TCP4 192.0.2.1 192.0.2.2 1 2\r\n", b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n":
             assert (await (await served.connect(first)).rest()).startswith(b"HTTP/1.1 400 ")
     assert [(each["event"], each["by"]) for each in logged] == [("not_http", "127.0.0.1")]
-    # Newer versions of uvicorn reject a request without `Host` in the same way.
+    # uvicorn rejects a request without `Host` in the same way.
     assert "Host header" in logged[0]["remedy"]
 
 

@@ -5,7 +5,6 @@ import sqlite3
 import sys
 import time
 from contextlib import closing
-from importlib.metadata import version
 
 import pytest
 
@@ -111,7 +110,4 @@ def test_site_management_command_imports_no_server_or_logging_library(tmp_path):
         shell("from django.core.checks import run_checks\nlen(run_checks())")
         loaded = set(shell("list(sys.modules)"))
     assert loaded & {"structlog", "twisted", "rich", "websockets"} == set()
-    # cryptography 42 imports `x509` together with the ciphers that we need, so skip this check
-    # there.
-    if not version("cryptography").startswith("42."):
-        assert "cryptography.x509" not in loaded
+    assert "cryptography.x509" not in loaded

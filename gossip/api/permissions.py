@@ -163,12 +163,12 @@ class RouteGuard:
         request: HttpRequest,
         status: int,
         why: str,
-        headers: Mapping[str, str] | None = None,
+        headers: Mapping[str, str] = frozendict(),
         hint: str = "",
     ) -> HttpResponse:
         # A 404 comes from one of the project's permission classes. The path does exist.
         reason = "forbidden" if status == 404 else ""
-        headers = {**self._headers, **(headers or {})}
+        headers = {**self._headers, **headers}
         refused = failure(status, why, headers=headers, reason=reason, hint=hint)
         if self._shows_page(request):
             refused = HttpResponse(f"{why}\n{hint}", _PLAIN_TEXT, status, headers=headers)
@@ -179,11 +179,11 @@ class RouteGuard:
 def guarded(
     view: Callable[..., Any],
     needs: Mapping[str, AccessLevel],
-    headers: Mapping[str, str] | None = None,
+    headers: Mapping[str, str] = frozendict(),
     guard_class: type[RouteGuard] = RouteGuard,
 ) -> View:
     """Wrap a view so that a `RouteGuard` checks each request. `guard_of` returns that guard."""
-    guard = guard_class(needs, headers or {})
+    guard = guard_class(needs, headers)
 
     @wraps(view)
     async def checked(request: HttpRequest, **arguments: str) -> HttpResponseBase:

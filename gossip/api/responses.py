@@ -55,7 +55,7 @@ class Prefetched[T]:
 
 
 def success(
-    *, status: int = 200, headers: Mapping[str, str] | None = None, **fields: object
+    *, status: int = 200, headers: Mapping[str, str] = frozendict(), **fields: object
 ) -> HttpResponse:
     """Return `{"success":true,…}` with these fields in this order."""
     return json_text(_encode({"success": True, **fields}), status, headers)
@@ -72,7 +72,7 @@ def acknowledged(written: Written[Any], *, status: int = 200, **fields: object) 
 
 
 def failure(
-    status: int, message: str, *, headers: Mapping[str, str] | None = None, **fields: Any
+    status: int, message: str, *, headers: Mapping[str, str] = frozendict(), **fields: Any
 ) -> HttpResponse:
     """Return an error response in the standard format. `fields` are passed to `error_json`."""
     return json_text(error_json(status, message, **fields), status, headers)
@@ -90,14 +90,14 @@ def retry_response(request: HttpRequest, message: str) -> HttpResponse | None:
 
 
 def json_text(
-    body: bytes, status: int = 200, headers: Mapping[str, str] | None = None
+    body: bytes, status: int = 200, headers: Mapping[str, str] = frozendict()
 ) -> HttpResponse:
     """Return a response with this JSON text."""
     # Set `Content-Length`, so that the server doesn't have to use chunked encoding.
     return HttpResponse(
         body,
         status=status,
-        headers={"Content-Type": CONTENT_TYPE, "Content-Length": str(len(body)), **(headers or {})},
+        headers={"Content-Type": CONTENT_TYPE, "Content-Length": str(len(body)), **headers},
     )
 
 
@@ -138,20 +138,14 @@ def pieces(texts: Iterable[bytes]) -> Iterator[bytes]:
         if len(buffer) + len(text) >= PIECE:
             start = PIECE - len(buffer)
             buffer += text[:start]
-            yield _drain(buffer)
+            yield buffer.take_bytes()
             while len(text) - start >= PIECE:
                 yield text[start : start + PIECE]
                 start += PIECE
             rest = text[start:]
         buffer += rest
     if buffer:
-        yield _drain(buffer)
-
-
-def _drain(buffer: bytearray) -> bytes:
-    content = bytes(buffer)
-    buffer.clear()
-    return content
+        yield buffer.take_bytes()
 
 
 def iso(millis: int | None) -> str | None:

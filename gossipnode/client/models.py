@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime
-from typing import Any, Final, Literal, Self
+from typing import Any, Literal, Self
 
 from gossipnode.client.errors import BadRequest
 
@@ -12,7 +12,7 @@ Copies = int | Literal["all"]
 that hasn't left the cluster, including suspected and lost ones.
 """
 
-_NO_VALUE: Final = object()
+_NO_VALUE = sentinel("_NO_VALUE")
 """The default value of a `Write`. The default can't be `None`, because that means JSON's `null`."""
 
 

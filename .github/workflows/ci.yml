@@ -28,7 +28,7 @@ jobs:
       # orphaned processes that they leave behind.
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           # Fetch the full Git history, because the upgrade tests check out earlier releases.
           fetch-depth: 0
@@ -37,7 +37,7 @@ jobs:
       - name: Make root the owner of the checkout
         run: chown -R root:root .
       # The example service in the documentation needs Node.js 26, but Debian 12 ships Node.js 18.
-      - uses: actions/setup-node@v6
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
       # The Makefile uses micromamba to install Consul, Traefik and a newer nginx.
@@ -51,10 +51,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.15"
       - run: make test-lowest
@@ -64,10 +64,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.15"
       - run: sudo apt-get update && sudo apt-get install --yes redis-server
@@ -79,10 +79,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.15"
       # If any seeds fail, the output ends with a command to reproduce each failure.

@@ -1,4 +1,4 @@
-"""Tests a long-running client against real nodes: faults, restores and release 0.13.0."""
+"""Tests a long-running client against real nodes: faults, restores and the last release."""
 
 import asyncio
 import shutil
@@ -219,6 +219,10 @@ def test_watch_reverts_to_backup_data_after_cluster_restore(site: Site) -> None:
 
 PROGRAM = """
 import sys
+import httpx2
+
+# The client of 0.14.0 imports httpx, which may not be installed.
+httpx2.alias_httpx()
 from gossipnode.client import Client, Write
 
 with Client(sys.argv[1]) as node, node.listen("t") as heard:
@@ -239,8 +243,8 @@ print(sys.modules["gossipnode"].__file__)
 
 
 @pytest.mark.parametrize("old", ["client", "node"])
-def test_client_and_node_are_compatible_with_release_0_13(tmp_path: Path, old: str) -> None:
-    code = earlier_releases.checkout(tmp_path / "code", "0.13.0")
+def test_client_and_node_are_compatible_with_last_release(tmp_path: Path, old: str) -> None:
+    code = earlier_releases.checkout(tmp_path / "code", earlier_releases.NEWEST_RELEASE)
     node = NodeProcess(free_port(), tmp_path / "node")
     earlier_releases.run_from(node, code if old == "node" else None)
     source = code if old == "client" else ROOT

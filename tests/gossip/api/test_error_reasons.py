@@ -23,7 +23,7 @@ from gossip.services import Unavailable
 from gossip.services.batches import STEP
 from gossip.utils.http_errors import EFFECTS, HINTS
 from tests.support.child_process import ROOT
-from tests.support.docs.manual import text_of
+from tests.support.docs.manual import listed_names, section
 from tests.support.fakes.fake_node import FakeNode
 
 TABLE = {
@@ -50,12 +50,7 @@ def refusals_in_source() -> set[tuple[str, str]]:
 
 
 def test_manual_lists_every_reason() -> None:
-    listed = (
-        text_of("docs/reference/http.md")
-        .partition("each of these reasons:\n\n")[2]
-        .partition("\n")[0]
-    )
-    assert re.findall("`(.+?)`", listed) == sorted(HINTS)
+    assert listed_names(section("docs/reference/http.md", "Reasons")) == set(HINTS)
 
 
 def test_openapi_document_lists_every_reason_with_its_effect() -> None:

@@ -15,7 +15,7 @@ from gossip.runtime.streams.feed import BUFFER_BYTES
 from gossip.runtime.streams.watch import MAX_QUEUED_BYTES
 from gossip.runtime.streams.watchers import WATCHERS
 from gossip.services import LIMITS
-from tests.support.docs.manual import text_of
+from tests.support.docs.manual import numbers, section
 from tests.support.fakes.api_fixtures import Configure
 from tests.support.fakes.fake_node import FakeNode
 
@@ -96,14 +96,16 @@ async def test_openapi_document_names_every_prometheus_label(
     assert [name for name in group["labels"] if f"`{name}`" not in described["description"]] == []
 
 
-def test_limits_in_manual_match_constants_in_code() -> None:
-    manual = text_of("docs/reference/http.md", "docs/reference/limits.md")
-    for text in (
-        f"| A value | {LIMITS.value // 1_024} KiB",
-        f"| The HTTP request body of a single write | {MAX_BODY // 1_024} KiB",
-        f"| Unread changes per watcher | {MAX_QUEUED_BYTES // 1_048_576} MiB",
-        f"the latest {BUFFER_BYTES // 1_048_576} MiB of changes",
-        f"After {HEARTBEAT:.0f} seconds without events",
-        f"| Watchers per node | {WATCHERS:,} |",
-    ):
-        assert text in manual
+@pytest.mark.parametrize(
+    ("page", "heading", "number"),
+    [
+        ("limits", "Maximum key and value sizes", f"{LIMITS.value // 2**10} KiB"),
+        ("limits", "Maximum key and value sizes", f"{MAX_BODY // 2**10} KiB"),
+        ("limits", "Watchers, listeners and messages", f"{MAX_QUEUED_BYTES // 2**20} MiB"),
+        ("limits", "Watchers, listeners and messages", f"{WATCHERS:,}"),
+        ("http", "Resume after a disconnection", f"{BUFFER_BYTES // 2**20} MiB"),
+        ("http", "Watch for changes", f"{HEARTBEAT:.0f}"),
+    ],
+)
+def test_limits_in_manual_match_constants_in_code(page: str, heading: str, number: str) -> None:
+    assert number in numbers(section(f"docs/reference/{page}.md", heading))

@@ -21,9 +21,10 @@ from gossip.core.wire.ciphers import KeyPair
 from gossip.core.wire.decoding import decode
 from gossip.core.wire.messages import Body, Exchange, Join, Unknown
 from tests.support.core.frames import packed
-from tests.support.docs.manual import code_blocks, text_of
+from tests.support.docs.manual import code_blocks, numbers, section, text_of
 
-DOCUMENT = text_of("docs/internals/protocol.md")
+PAGE = "docs/internals/protocol.md"
+DOCUMENT = text_of(PAGE)
 _TEXT = "".join(code_blocks(DOCUMENT, "json"))
 # The document abbreviates the set digest in one example, so restore its full length.
 EXAMPLES = _TEXT.replace("AAAAAAAAAAA…", packed([0] * PARTS)).encode().splitlines()
@@ -54,10 +55,9 @@ _CHALLENGE = next(number for number, frame in enumerate(EXAMPLES) if b'"challeng
 HANDSHAKE = EXAMPLES[_CHALLENGE - 1 : _CHALLENGE + 3]
 SECRETS = [bytes([number]) * 32 for number in range(1, 6)]
 PING = b'{"type":"sync","data":{"x":"ping"},"ttl":0}'
-
-
-def vector(name: str) -> bytes:
-    return bytes.fromhex(re.search(rf"\| {name} \| `(\w+)` \|", DOCUMENT)[1])
+EXCHANGE_HASH, FIRST_SENT, SECOND_SENT, FIRST_RECEIVED = map(
+    bytes.fromhex, re.findall(r"\| `(\w{64,})` \|", section(PAGE, "Test vector"))
+)
 
 
 def test_handshake_implementation_matches_documented_test_vector() -> None:
@@ -69,9 +69,9 @@ def test_handshake_implementation_matches_documented_test_vector() -> None:
     assert handshake.prove(DIALER, NodeKey(SECRETS[1]), key) == first
     assert handshake.prove(ACCEPTOR, NodeKey(SECRETS[2]), key) == second
     sends, receives = handshake.agree(ours, challenge.share, key)
-    assert sends.encrypt(PING) == vector("First frame of the initiator")
-    assert sends.encrypt(PING) == vector("Second frame of the initiator")
-    assert receives.decrypt(vector("First frame of the acceptor")) == PING
+    assert sends.encrypt(PING) == FIRST_SENT
+    assert sends.encrypt(PING) == SECOND_SENT
+    assert receives.decrypt(FIRST_RECEIVED) == PING
 
 
 def test_documented_handshake_steps_reproduce_test_vector() -> None:
@@ -79,29 +79,25 @@ def test_documented_handshake_steps_reproduce_test_vector() -> None:
     texts = [said[name].encode() for name in ("nodeId", "nodeKey", "cluster", "nonce")]
     parts = [b"gossipnode admission 1", b"dialer", *texts, HANDSHAKE[1], share, b""]
     digest = sha256(b"".join(len(part).to_bytes(8) + part for part in parts)).digest()
-    assert digest == vector("Exchange hash")
+    assert digest == EXCHANGE_HASH
     acceptor = X25519PrivateKey.from_private_bytes(SECRETS[4])
     secret = acceptor.exchange(X25519PublicKey.from_public_bytes(share))
     keys = HKDF(SHA256(), 64, SECRETS[0], b"gossipnode link 1" + digest).derive(secret)
-    for key, name in (keys[:32], "initiator"), (keys[32:], "acceptor"):
-        sealed = ChaCha20Poly1305(key).encrypt((1).to_bytes(12), PING, None)
-        assert sealed == vector(f"First frame of the {name}")
+    for key, frame in (keys[:32], FIRST_SENT), (keys[32:], FIRST_RECEIVED):
+        assert ChaCha20Poly1305(key).encrypt((1).to_bytes(12), PING, None) == frame
 
 
 def test_entry_hashes_match_documented_examples() -> None:
     value = json.dumps(VALUE, ensure_ascii=False).encode()
     entry, tombstone = Entry("a", 1, value), Entry("a", 2, None)
-    assert f"entry hash `{entry.hash:016x}` and the element `{element_of(entry):016x}`" in DOCUMENT
+    expiring = Entry("a", 1, value, 3)
+    hashes = entry.hash, element_of(entry), expiring.hash, tombstone.hash, element_of(tombstone)
+    assert set(re.findall(r"`([0-9a-f]{16})`", DOCUMENT)) == {f"{each:016x}" for each in hashes}
     assert f'`{{n: 1, sum: "{entry.hash:x}"}}`' in DOCUMENT
-    assert f"`expiresAt` of 3, the entry hash is `{Entry('a', 1, value, 3).hash:016x}`" in DOCUMENT
-    assert (
-        f"hash `{tombstone.hash:016x}` and the element `{element_of(tombstone):016x}`" in DOCUMENT
-    )
 
 
 def test_close_codes_match_documented_table() -> None:
-    table = DOCUMENT.split("### Close codes\n")[1].split("\n## ")[0]
-    rows = re.findall(r"^\| ([\d, ]+) \|", table, re.MULTILINE)
+    rows = re.findall(r"^\| ([\d, ]+) \|", section(PAGE, "Close codes"), re.MULTILINE)
     ours = {code for name, code in vars(CloseCode).items() if name.isupper()}
     of_the_server = {1001, 1009, 1012, 1013, 4012, 4013}
     assert {int(code) for row in rows for code in row.split(", ")} == ours | of_the_server
@@ -109,14 +105,14 @@ def test_close_codes_match_documented_table() -> None:
 
 def test_documented_limits_match_defaults() -> None:
     limits = Limits()
-    mib = 1_048_576
-    for text in (
-        f"is invalid above {limits.frame_accepted // mib} MiB, ",
-        f"nodes send at most {limits.frame_sent:,} bytes.",
-        f"five seconds to authenticate, and limits it to {limits.frame_of_stranger:,} bytes",
-        f"sent {limits.faults} invalid frames, ",
-        f"{limits.outbox_entries:,} entries or {limits.outbox_bytes // mib} MiB are queued",
-        f"more than {MAX_VERSION_LEAD // 86_400_000:,} days ahead",
+    for page, heading, number in (
+        (PAGE, "Frames", f"{limits.frame_accepted // 2**20} MiB"),
+        (PAGE, "Frames", f"{limits.frame_sent:,}"),
+        (PAGE, "Authentication", f"{limits.frame_of_stranger:,}"),
+        (PAGE, "Close codes", f"{limits.faults}"),
+        (PAGE, "Close codes", f"{limits.outbox_entries:,}"),
+        (PAGE, "Close codes", f"{limits.outbox_bytes // 2**20} MiB"),
+        (PAGE, "Choose a version", f"{MAX_VERSION_LEAD // 86_400_000:,}"),
+        ("docs/reference/limits.md", "Remembered deletes", f"{limits.tombstones:,}"),
     ):
-        assert text in DOCUMENT
-    assert f"up to {limits.tombstones:,} older tombstones" in text_of("docs/reference/limits.md")
+        assert number in numbers(section(page, heading)), heading

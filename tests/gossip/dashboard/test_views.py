@@ -5,7 +5,6 @@ import re
 from collections import Counter
 from collections.abc import Callable
 from html import unescape
-from pathlib import Path
 
 import httpx2
 import msgspec
@@ -13,7 +12,6 @@ import pytest
 from django.urls import reverse
 from pytest_django import Settings
 
-from gossip import apps
 from gossip.core.errors import Unavailable
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import Stats
@@ -22,9 +20,9 @@ from gossip.dashboard.texts import REASONS, REFUSED, STALE
 from gossip.dashboard.views import MAX_DOTS
 from gossip.runtime.history import SAMPLE, Sample
 from gossip.utils.health_advice import OTHER, STATUSES
+from tests.support.docs.manual import listed_names, section
 from tests.support.fakes.fake_node import ME, NOW, FakeNode
 
-PROJECT = Path(apps.__file__).parents[1]
 HOSTILE = "\"><script>alert('1')</script>&amp;<img src=x onerror=alert(1)>"
 
 
@@ -239,9 +237,8 @@ async def test_help_page_explains_every_health_reason(client: httpx2.AsyncClient
     answer = await client.get("/help")
     for word in REASONS:
         assert word is OTHER or f'<section id="{word.name}">' in answer.text
-    page = (PROJECT / "docs/operating/troubleshooting.md").read_text()
-    [listed] = re.findall(r"^The health reasons are .*", page, re.MULTILINE)
-    assert set(re.findall(r"`([a-z-]+)`", listed)) == {word.name for word in REASONS} - {"other"}
+    listed = listed_names(section("docs/operating/troubleshooting.md", "Health reasons"))
+    assert listed == {word.name for word in REASONS} - {"other"}
 
 
 def test_every_status_and_reason_is_explained_exactly_once() -> None:

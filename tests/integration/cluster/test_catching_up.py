@@ -14,7 +14,7 @@ from gossip.core.replica.entries import Entry
 from tests.integration.cluster_keys import give
 from tests.support.clients.node_client import Answer, Client
 from tests.support.core.frames import join, root, sync
-from tests.support.docs.manual import text_of
+from tests.support.docs.manual import section
 from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.prefilled_database import fill
@@ -81,14 +81,14 @@ def test_node_bootstraps_cluster_if_bootstrap_peer_starts_late(make: Make) -> No
 
 @pytest.mark.full
 def test_troubleshooting_steps_make_node_ready_after_its_peers_are_gone(make: Make) -> None:
-    steps = text_of("docs/operating/troubleshooting.md").split("### The peers that had the data")[1]
+    steps = section("docs/operating/troubleshooting.md", "The peers that had the data are gone")
     node = make(make())
     node.start()
     first_answer(lambda: node.client.read("own"))
     node.client.set("own", 1)
     eventually(lambda: "This node keeps waiting" in str(node.client.health()))
     node.stop()
-    node.settings |= dict(re.findall(r"1\. Set `(\w+)=(\w+)`", steps))
+    node.settings |= dict(re.findall(r"`(\w+)=(\w+)`", steps))
     node.bring_up()
     node.stop()
     del node.settings["GOSSIP_FOUND_AFTER"]

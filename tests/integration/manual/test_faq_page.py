@@ -11,7 +11,7 @@ import pytest
 
 from gossip.stores.location import SQLITE_FILE
 from tests.support.child_process import BackgroundProcess
-from tests.support.docs.manual import Command, code_blocks, commands, python_files, text_of
+from tests.support.docs.manual import Command, code_blocks, commands, python_files, section, text_of
 from tests.support.docs.manual_shell import ManualShell
 from tests.support.network.ports import free_ports
 from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
@@ -114,8 +114,10 @@ def test_export_example_lists_only_keys_that_staging_wrote_or_deleted(
 
 
 def test_simulator_reports_documented_idle_traffic(site: Site) -> None:
-    [(traffic, command)] = re.findall(r"(\d+ bytes a second), according to `(.*?)`", text_of(PAGE))
-    site.run(Command(f"python -m {command}", f"…frames and {traffic}…"))
+    [paragraph] = (each for each in text_of(PAGE).split("\n\n") if "`gossipnode simulate " in each)
+    [command] = re.findall(r"`(gossipnode simulate .*?)`", paragraph)
+    [traffic] = re.findall(r"(\d+) bytes", paragraph)
+    site.run(Command(f"python -m {command}", f"…frames and {traffic} bytes a second…"))
 
 
 @pytest.mark.parametrize("with_redis", [False, True], ids=["without Redis", "with Redis"])
@@ -141,8 +143,7 @@ def test_defaults_script_keeps_changed_values_and_restores_deleted_keys(
 
 
 def test_conditional_write_example_keeps_expiry(site: Site) -> None:
-    section = text_of(STATE).split("## Make a key expire (TTL)")[1].partition("\n## ")[0]
-    typed = re.findall(r"^>>> (.*)$", section, re.MULTILINE)
+    typed = re.findall(r"^>>> (.*)$", section(STATE, "Make a key expire (TTL)"), re.MULTILINE)
     typed.insert(-1, "old = entry")
     # The expiry moves by the time between computing the `ttl` and storing the write.
     check = """

@@ -8,7 +8,7 @@ from contextlib import closing
 import pytest
 
 from tests.support.clients.admin_browser import Browser
-from tests.support.docs.manual import Command, text_of
+from tests.support.docs.manual import Command, code_blocks, text_of
 from tests.support.docs.manual_shell import CheckoutShell
 from tests.support.nodes.multi_process_node import ScaledNode
 from tests.support.system import program
@@ -46,15 +46,14 @@ def test_worker_info_example_shows_active_worker_of_node_with_redis(
     manual_shell: CheckoutShell,
 ) -> None:
     program("curl")
-    example = re.search(
-        r"```shell\n(curl .*gossip_worker_info.*)\n```\n\n```text\n(.*)\n```",
-        text_of("docs/operating/processes.md"),
-    )
+    page = text_of("docs/operating/processes.md")
+    [example] = (block for block in code_blocks(page, "shell") if "gossip_worker_info" in block)
+    [shown] = code_blocks(page, "text", "gossip_worker_info")
     settings = {"GOSSIP_API_TOKENS": TOKEN}
     with ScaledNode(
         manual_shell.directory / "scaled", web=1, workers=2, settings=settings
     ) as scaled:
         manual_shell.execute(f"export GOSSIP_TOKEN={TOKEN}")
-        command = example[1].replace("3001", str(scaled.web[0].port))
+        command = example.strip().replace("3001", str(scaled.web[0].port))
         process = f"{socket.gethostname()}:{scaled.active.pid}"
-        manual_shell.run_example(Command(command, re.sub(r"…:\d+", process, example[2])))
+        manual_shell.run_example(Command(command, re.sub(r"…:\d+", process, shown.strip())))

@@ -22,7 +22,7 @@ PAGE = "docs/django/serve.md"
 (UNIT,) = code_blocks(text_of(PAGE), "ini")
 SERVICE = dict(re.findall(r"^(\w+)=(.*)$", UNIT, re.MULTILINE))
 ENVIRONMENT = " ".join(re.findall(r"^Environment=(.*)$", UNIT, re.MULTILINE))
-(SETTINGS,) = re.findall(r"`(DJANGO_SETTINGS_MODULE=.*?)` for gunicorn", text_of(PAGE))
+(SETTINGS,) = set(re.findall(r"`(DJANGO_SETTINGS_MODULE=.*?)`", text_of(PAGE)))
 ON_THE_LAPTOP = "from gossip import services; services.set('flags/sale', True)"
 GOSSIPNODE = shlex.join([sys.executable, "-c", "from gossipnode.cli.main import main; main()"])
 

@@ -13,7 +13,7 @@ import httpx2
 import pytest
 
 from tests.support.child_process import ROOT, run_command
-from tests.support.docs.manual import code_blocks
+from tests.support.docs.manual import code_blocks, section
 from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.servers.certificate import certified
@@ -22,8 +22,7 @@ from tests.support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.full
 
-MANUAL = (ROOT / "docs" / "operating" / "tls.md").read_text()
-RECIPE = MANUAL.split("\n## Admit peers by certificate\n")[1].split("\n## ")[0]
+RECIPE = section("docs/operating/tls.md", "Admit peers by certificate")
 
 
 class Site(NamedTuple):

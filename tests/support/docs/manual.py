@@ -1,4 +1,7 @@
-"""Extracts the commands and code examples from the documentation, so that tests can run them."""
+"""Extracts the commands and code examples from the documentation, so that tests can run them.
+
+Nothing here depends on the wording of a sentence, and no test may either.
+"""
 
 import re
 from pathlib import Path
@@ -40,6 +43,22 @@ def text_of(*pages: str) -> str:
     return "\n".join((ROOT / page).read_text() for page in pages)
 
 
+def section(page: str, heading: str) -> str:
+    """Return the text under this heading, including its subsections."""
+    _, level, text = re.split(rf"(?m)^(##+) {re.escape(heading)}$", text_of(page))
+    return re.split(rf"(?m)^#{{2,{len(level)}}} ", text)[0]
+
+
+def numbers(text: str) -> set[str]:
+    """Return the numbers in the text, such as `1,024`. A size includes its unit: `4 MiB`."""
+    return set(re.findall(r"\b\d+(?:[,.]\d+)*(?:\s[KMG]iB)?", text))
+
+
+def listed_names(text: str) -> set[str]:
+    """Return the lowercase names in backticks, from the paragraph that has the most of them."""
+    return max((set(re.findall(r"`([a-z-]+)`", each)) for each in text.split("\n\n")), key=len)
+
+
 def fenced_blocks(text: str) -> list[tuple[str, str]]:
     """Return the language and the content of each code block that isn't indented."""
     return re.findall(r"^```(\w*)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
@@ -76,9 +95,8 @@ def commands(*pages: str) -> list[Command]:
 
 
 def console_blocks(page: str, heading: str) -> list[list[Command]]:
-    """Return the commands of each console block under this second-level heading."""
-    section = text_of(page).split(f"\n## {heading}\n")[1].partition("\n## ")[0]
-    return [_commands_in(block) for block in code_blocks(section, "console")]
+    """Return the commands of each console block under this heading."""
+    return [_commands_in(block) for block in code_blocks(section(page, heading), "console")]
 
 
 def _commands_in(transcript: str) -> list[Command]:

@@ -10,7 +10,7 @@ test-full: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## Run all tests (as root, this
 	@$(PYTEST) $(ALL) $(ARGS)
 
 test-rest: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## Like `make test-full`, but skip the quick tests, which `make test` runs
-	@$(PYTEST) $(ALL) -m "not quick" $(ARGS)
+	@$(PYTEST) $(ALL) -m "not quick or slow or full" $(ARGS)
 
 # Print the report even if tests fail. Measuring coverage makes the nodes slower and increases their
 # memory use, which can cause failures.

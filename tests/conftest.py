@@ -20,10 +20,14 @@ from gossip.host.lookup import Lookup
 from gossip.host.redis.client import open_redis
 from gossip.runtime import registry, timers
 from tests.support import system
-from tests.support.marks import is_quick_by_default
+from tests.support.child_process import ROOT
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.servers.postgres import Postgres, postgres
 from tests.support.servers.redis_server import PROGRAM, Valkey, valkey
+
+# `make test-rest` selects the opposite of this expression.
+QUICK_SUITE = "quick and not slow and not full"
+QUICK_BY_DEFAULT = [ROOT / "tests" / name for name in ("gossip", "gossipnode", "repository")]
 
 # Make Hypothesis generate the same examples on every run, so that failures can be reproduced.
 # Disable its time limits, because they measure the machine's load more than the code.
@@ -65,24 +69,17 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Select the quick suite for `make test` and for a plain `pytest`."""
-    if _runs_quick_suite(config):
-        config.option.markexpr = "quick"
-
-
-def _runs_quick_suite(config: pytest.Config) -> bool:
-    """Return False if the command line chooses tests by path, by marker or with `testpaths`."""
+    """Select the quick suite, unless tests are chosen by path, by marker or with `testpaths`."""
     unnamed = config.args_source is config.ArgsSource.TESTPATHS
-    # `make test` always passes "not full", because that also applies to a path in its `ARGS`.
-    unmarked = config.option.markexpr in {"", "not full", "quick"}
-    return unnamed and unmarked and config.getini("testpaths") != ["tests"]
+    if unnamed and not config.option.markexpr and config.getini("testpaths") != ["tests"]:
+        config.option.markexpr = QUICK_SUITE
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_sessionstart(session: pytest.Session) -> Generator[None]:
     """Say what the quick suite leaves out, before pytest prints anything else."""
     reporter = session.config.pluginmanager.get_plugin("terminalreporter")
-    if reporter is not None and _runs_quick_suite(session.config):
+    if reporter is not None and session.config.option.markexpr == QUICK_SUITE:
         reporter.write_line(
             "The quick suite leaves out slow tests, most tests of real nodes, and tests that need"
             " more than Python. Run those with `make test-rest`."
@@ -95,32 +92,16 @@ def pytest_report_header() -> str:
     return f"redis server: {PROGRAM}"
 
 
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Start the quick suite sooner, by not importing the files that have no quick tests."""
-    if not (collection_path.match("test_*.py") and _runs_quick_suite(config)):
-        return None
-    text = collection_path.read_text()
-    if is_quick_by_default(collection_path):
-        return "\npytestmark = pytest.mark.slow\n" in text or None
-    return "mark.quick" not in text or None
-
-
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Give the `quick` marker to exactly the tests of `make test`, and run the soak test first."""
-    quick = list(filter(_is_quick, items))
-    # Remove the marker from files and classes, because their slow tests would inherit it.
-    for node in {node for item in items for node in item.listchain()}:
-        node.own_markers[:] = [mark for mark in node.own_markers if mark.name != "quick"]
-    for item in quick:
-        item.add_marker("quick")
+    """Add the `quick` marker by directory before `-m` applies, and run the soak test first."""
+    files = {item.path for item in items}
+    quick = {file for file in files if any(map(file.is_relative_to, QUICK_BY_DEFAULT))}
+    for item in items:
+        if item.path in quick:
+            item.add_marker("quick")
     # The soak test is so slow that it would otherwise still be running when all others are done.
     items.sort(key=lambda item: item.path.name != "test_soak.py")
-
-
-def _is_quick(item: pytest.Item) -> bool:
-    marks = {mark.name for mark in item.iter_markers()}
-    return ("quick" in marks or is_quick_by_default(item.path)) and not marks & {"slow", "full"}
 
 
 def pytest_collection_finish() -> None:

@@ -6,6 +6,7 @@ Start with `journal`, which performs the writes of a running node, and then read
 |---|---|
 | `journal` | saves changes from a background thread, many in each transaction |
 | `backlog`, `transactions` | the journal's write-behind queue, and its transactions |
+| `entry_row` | the columns in which an entry is stored |
 | `rows`, `row_scan`, `sync_status`, `tombstone_hashes` | the SQL that writes and reads the tables |
 | `loading`, `migrating` | loads the data and applies migrations at startup |
 | `integrity`, `damage` | detects and quarantines damaged rows |

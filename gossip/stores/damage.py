@@ -21,8 +21,9 @@ from gossip.core.abbreviation import abbreviate
 from gossip.core.client_rules import QUOTA_TOO_SMALL
 from gossip.core.replica.entries import Entry
 from gossip.models import DamagedRow, EntryRow
+from gossip.stores.entry_row import Row
 from gossip.stores.errors import REPLACE_FILE, explaining_errors
-from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
+from gossip.stores.integrity import RowDamaged, entry_from_row, key_of
 from gossip.stores.row_scan import LocatedRow, delete_row, select_after, select_keys
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import proven_sync_status, stored_sync_status

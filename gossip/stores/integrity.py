@@ -9,32 +9,28 @@ the row is unchanged since it was written, and its hashes are trusted. A mismatc
 because rows that were written before that column existed have no checksum. The hashes then decide.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from hashlib import sha256
-from struct import Struct
-from typing import Any, Final
+from itertools import product
+from typing import Final
 from zlib import crc32
 
 import msgspec
+from msgspec.structs import replace
 
 from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
 from gossip.core.replica.canonical_json import canonical, parse, respelled
-from gossip.core.replica.entries import OF_ENTRY, Entry, interned
-
-Row = Sequence[Any]
-"""A raw row: the values of `gossip.stores.rows.ENTRY_COLUMNS`, followed by the signature.
-
-In a damaged row, the values may have any type, and invalid UTF-8 appears as lone surrogates.
-"""
+from gossip.core.replica.entries import Entry
+from gossip.stores.entry_row import COLUMNS, Row, unchecked_entry
 
 _MAX_KEY_BYTES: Final = Limits().key
 _KEY_HASHES: Final = 2**16
+_VALID_TYPES: Final = frozenset(product(*COLUMNS.values()))
+"""Each combination of types that an intact row can have."""
 
 _in_order = msgspec.json.Encoder(order="sorted").encode
 _packed = msgspec.msgpack.Encoder().encode
-_key_and_entry_hash = Struct(">Hq").pack
-"""Joins the parts `OF_KEY` and `OF_ENTRY` of `Entry.hashes()`."""
 
 
 class RowDamaged(ValueError):
@@ -57,55 +53,30 @@ def restored_entry(stored: Row) -> Entry:
         is_unchanged = type(saved) is int and checksum(row, saved % _KEY_HASHES) == saved
     except UnicodeEncodeError:
         is_unchanged = False
-    if not is_unchanged:
-        return entry_from_row(row)
-    key, version, text, expires_at, timestamp, origin, value_hash, entry_hash, signature = row
-    value = None if text is None else text.encode()
-    origin, timestamp = interned(origin), version if timestamp == version else timestamp
-    hashes = _key_and_entry_hash(saved % _KEY_HASHES, entry_hash) + value_hash
-    return Entry(key, version, value, expires_at, timestamp, origin, signature, _hashes=hashes)
+    return unchecked_entry(row, saved % _KEY_HASHES) if is_unchanged else entry_from_row(row)
 
 
 def entry_from_row(row: Row) -> Entry:
     """Return the entry of a row, with its hashes. Raises `RowDamaged`."""
-    key, version, text, expires_at, timestamp, origin, value_hash, entry_hash, signature = row
     # Check the types, because SQLite allows a value of any type in any column.
-    if not (
-        type(key) is str
-        and type(version) is type(timestamp) is type(entry_hash) is int
-        and type(value_hash) is bytes
-        and (text is None or type(text) is str)
-        and (expires_at is None or type(expires_at) is int)
-        and (origin is None or type(origin) is str)
-        and (signature is None or type(signature) is str)
-    ):
+    if tuple(map(type, row)) not in _VALID_TYPES:
         raise RowDamaged("a column has the wrong type")
     try:
-        f"{key}{origin}{signature}".encode()
-        value = None if text is None else text.encode()
+        _packed(row)
     except UnicodeEncodeError:
         raise RowDamaged("a text is not UTF-8") from None
-    # Save memory: entries with the same origin share one string, and a timestamp that equals the
-    # version shares its integer object.
-    origin, timestamp = interned(origin), version if timestamp == version else timestamp
+    stored = unchecked_entry(row, key_hash=0)
+    value, value_hash = stored.raw, stored.value_hash
     if not _plainly_has_hash(value, value_hash):
         if value is None or not _has_hash(canonical, value, value_hash):
             raise RowDamaged("the value does not match its hash")
         # Old rows may spell large numbers differently, so normalize them. Values that pass
         # `_plainly_has_hash` contain no such numbers, so they skip this step.
         value = respelled(value)
-    entry = Entry(key, version, value, expires_at, timestamp, origin, signature, value_hash)
-    if stored_hash(entry.hashes()) != entry_hash:
+    entry = replace(stored, raw=value, _value_hash=value_hash, _hashes=None)
+    if entry.hash != stored.hash:
         raise RowDamaged("key, version and expiry do not match their hash")
     return entry
-
-
-def stored_hash(hashes: bytes) -> int:
-    """Convert the result of `Entry.hashes()` to the integer for the `entry_hash` column.
-
-    It is a signed integer, because the databases have no unsigned 64-bit type.
-    """
-    return int.from_bytes(hashes[OF_ENTRY], signed=True)
 
 
 def key_of(row: Row) -> str | None:
@@ -150,17 +121,19 @@ def _repair_bit_flip(stored: bytes, row: Row) -> str | None:
 
     Try the key as `stored`, and then with each bit flipped, until it matches the row's hash.
     """
-    _, version, value, expires_at, _, _, value_hash, entry_hash, _ = row
+    column = dict(zip(COLUMNS, row, strict=True))
+    version, expires_at = column["version"], column["expires_at"]
+    value_hash, entry_hash = column["value_hash"], column["entry_hash"]
     numbers = (version, entry_hash, expires_at or 0)
     if not (isinstance(value_hash, bytes) and all(isinstance(each, int) for each in numbers)):
         return None
     # Use a placeholder for the value, because an entry's hash only includes the value's hash.
-    stand_in = None if value is None else b"null"
+    stand_in = None if column["value"] is None else b"null"
     bits = int.from_bytes(stored)
     for flip in (0, *(1 << bit for bit in range(len(stored) * 8))):
         if (key := _text((bits ^ flip).to_bytes(len(stored)))) is not None:
             entry = Entry(key, version, stand_in, expires_at, _value_hash=value_hash)
-            if stored_hash(entry.hashes()) == entry_hash:
+            if entry.hash == entry_hash % 2**64:
                 return key
     return None
 

@@ -24,8 +24,9 @@ from gossip.models import HistoryRow, NodeRow, PeerRow
 from gossip.runtime.history import Record
 from gossip.runtime.interfaces import TagTable
 from gossip.stores.damage import damaged_keys, note_repairs, quarantine, repair_index
+from gossip.stores.entry_row import Row
 from gossip.stores.errors import database_error, explaining_errors
-from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of, restored_entry
+from gossip.stores.integrity import RowDamaged, entry_from_row, key_of, restored_entry
 from gossip.stores.row_scan import LocatedRow, select_after, select_keys, select_rows
 from gossip.stores.rows import PEER_COLUMNS, peer_from_row
 from gossip.stores.sync_status import begin_sync_status, replace_cluster, write_sync_status

@@ -4,6 +4,7 @@ import sqlite3
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
+from itertools import batched
 from operator import length_hint
 from typing import Any, Final
 
@@ -11,17 +12,19 @@ from django.db import OperationalError, connections
 
 from gossip.columns import escaped, unescaped
 from gossip.core.replica.steps import BULK_BYTES, first_step
-from gossip.stores.integrity import Row
-from gossip.stores.rows import ENTRY_COLUMNS
+from gossip.stores.entry_row import COLUMNS, TEXT_POSITIONS, Row
 
-_COLUMNS: Final = ", ".join((*ENTRY_COLUMNS, "signature"))
+_COLUMNS: Final = ", ".join(COLUMNS)
+_TEXTS_AS_BYTES: Final = ", ".join(
+    f"textsend({name})" if str in types else name for name, types in COLUMNS.items()
+)
+_VALUE, _VALUE_HASH = map(list(COLUMNS).index, ("value", "value_hash"))
 
 # The PostgreSQL driver fetches the whole result, so the query itself must enforce the size limit.
 # `octet_length` measures a value without loading it, and `textsend` returns the bytes of a string
 # without validating them.
 _ON_SERVER: Final = """
-    SELECT place::text, textsend(key), version, textsend(value), expires_at, timestamp,
-        textsend(origin), value_hash, entry_hash, textsend(signature){extra}
+    SELECT place::text, {columns}{extra}
     FROM (
         SELECT *, sum(octet_length(key) + coalesce(octet_length(value), 0))
             OVER (ORDER BY key ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS ahead
@@ -30,7 +33,7 @@ _ON_SERVER: Final = """
     WHERE coalesce(ahead, 0) < %s ORDER BY key
 """
 _MAX_QUERY_KEYS: Final = 500
-"""The maximum number of keys in an `IN` list. Old versions of SQLite allow only 999 parameters."""
+"""The maximum number of keys in an `IN` list, which is sent again for each chunk of its rows."""
 
 lenient: Final = partial(str, encoding="utf-8", errors="surrogateescape")
 """Decodes any bytes; those that are not UTF-8 become lone surrogates."""
@@ -76,7 +79,9 @@ def select_rows(
             with _leniently(connection.connection):
                 return step()
         stored = [escaped(each) if isinstance(each, str) else each for each in parameters]
-        query = _ON_SERVER.format(table=table, clauses=clauses, extra=extra)
+        query = _ON_SERVER.format(
+            columns=_TEXTS_AS_BYTES, table=table, clauses=clauses, extra=extra
+        )
         cursor.execute(query, [*stored, most, size])
         return [_from_server(*row) for row in cursor.fetchall()]
 
@@ -103,14 +108,13 @@ def select_after(
 
 def select_keys(alias: str, keys: Sequence[str]) -> Iterator[LocatedRow]:
     """Yield the rows for these keys. The caller may write to the database while iterating."""
-    for start in range(0, len(keys), _MAX_QUERY_KEYS):
-        left = set(keys[start : start + _MAX_QUERY_KEYS])
+    for left in map(set, batched(keys, _MAX_QUERY_KEYS, strict=False)):
         while left:
             clauses = f"WHERE key IN ({', '.join(['%s'] * len(left))})"
             rows = select_rows(alias, clauses, sorted(left), _MAX_QUERY_KEYS)
             yield from rows
             found = left.intersection(row[0] for _, row in rows)
-            left = left - found if found else set()
+            left.difference_update(found or left)
 
 
 def delete_row(alias: str, location: Any) -> None:
@@ -135,20 +139,13 @@ def _length(placed: Sequence[Any]) -> int:
 
     In a damaged row, either may be a number instead of a string, and then counts as 0.
     """
-    return length_hint(placed[1]) + length_hint(placed[3])
+    return length_hint(placed[1]) + length_hint(placed[1 + _VALUE])
 
 
 def _from_server(location: str, *row: Any) -> LocatedRow:
-    key, version, value, expires_at, timestamp, origin, value_hash, entry_hash, signature = row[:9]
-    return location, (
-        unescaped(lenient(key)),
-        version,
-        None if value is None else lenient(value),
-        expires_at,
-        timestamp,
-        None if origin is None else unescaped(lenient(origin)),
-        bytes(value_hash),
-        entry_hash,
-        None if signature is None else lenient(signature),
-        *row[9:],
-    )
+    values = list(row)
+    for at in TEXT_POSITIONS:
+        if values[at] is not None:
+            values[at] = unescaped(lenient(values[at]))
+    values[_VALUE_HASH] = bytes(values[_VALUE_HASH])
+    return location, tuple(values)

@@ -10,16 +10,15 @@ from collections.abc import Iterator
 from contextlib import closing
 from typing import Final
 
-from gossip.core.replica.entries import Entry
+from gossip.core.replica.entries import FIELDS, Entry, field_values
 from gossip.core.replica.steps import BULK_BYTES, in_steps
 from gossip.transfer.formats.json_scanner import refuse
 
 BATCH_SIZE: Final = 200
 """The maximum number of entries to fetch in one query."""
 
-_COLUMNS: Final = "key, version, value, expires_at, timestamp, origin, signature"
-"""The columns must be in the same order as the fields of `Entry`."""
-_INSERT: Final = "INSERT OR {} INTO entry VALUES (?, ?, ?, ?, ?, ?, ?, ?)"
+_COLUMNS: Final = ", ".join(FIELDS)
+_INSERT: Final = f"INSERT OR {{}} INTO entry VALUES ({'?, ' * len(FIELDS)}?)"  # noqa: S608
 
 
 class Spool:
@@ -40,10 +39,7 @@ class Spool:
         kept. If `by_version` is false, the two entries must be equal, or this raises
         `ArchiveFault`.
         """
-        row = (
-            *(entry.key, entry.version, entry.raw, entry.expires_at),
-            *(entry.timestamp, entry.origin, entry.signature, line),
-        )
+        row = (*field_values(entry), line)
         if self._database.execute(_INSERT.format("IGNORE"), row).rowcount:
             self._count += 1
             return
@@ -65,7 +61,7 @@ class Spool:
 
     def set_value(self, key: str, raw: bytes) -> None:
         """Replace the value in the entry of a key."""
-        self._database.execute("UPDATE entry SET value = ? WHERE key = ?", (raw, key))
+        self._database.execute("UPDATE entry SET raw = ? WHERE key = ?", (raw, key))
 
     def drop(self, key: str) -> None:
         """Remove the entry of a key, if it has one."""

@@ -22,9 +22,10 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.models import DamagedRow
 from gossip.rpc.database_reads import StoredEntries
 from gossip.stores import archive
+from gossip.stores.entry_row import entry_to_row
 from gossip.stores.integrity import entry_from_row
 from gossip.stores.loading import begin_epoch, load_damaged, load_entries, restore_entries
-from gossip.stores.rows import entry_to_row, upsert_entries
+from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
 from tests.gossip.stores import exports
 from tests.gossip.stores.databases import execute
@@ -91,7 +92,7 @@ def damage(alias: str, change: str = "version = 1099511627781") -> None:
 @given(values)
 def test_intact_values_are_never_reported_as_damaged(value: object) -> None:
     entry = Entry("k", 1, normalise(encode(value), Limits()))
-    assert entry_from_row((*entry_to_row(entry), None)).raw == entry.raw
+    assert entry_from_row(entry_to_row(entry)).raw == entry.raw
 
 
 def test_rows_with_old_number_formats_or_unusual_strings_are_not_damaged(either: str) -> None:
@@ -149,7 +150,7 @@ def test_quarantined_row_keeps_all_columns(alias: str) -> None:
     start(alias)
     key, version, value, *rest = literal_eval(DamagedRow.objects.using(alias).get().content)
     assert (key, version, value.encode(errors="surrogateescape")) == ("k", 5, b'"\xff"')
-    assert rest == [*entry_to_row(K)[3:], None]
+    assert rest == [*entry_to_row(K)[3:]]
 
 
 def test_loading_continues_after_whole_batch_of_damaged_rows(either: str) -> None:

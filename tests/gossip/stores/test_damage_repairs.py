@@ -9,6 +9,7 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.stores import archive
 from gossip.stores.damage import MAX_LISTED_KEYS, export_gap, gap, named
+from gossip.stores.entry_row import entry_to_row
 from gossip.stores.integrity import entry_from_row, key_of
 from gossip.stores.loading import (
     begin_epoch,
@@ -19,7 +20,7 @@ from gossip.stores.loading import (
     table_names,
 )
 from gossip.stores.row_scan import select_after
-from gossip.stores.rows import entry_to_row, upsert_entries
+from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
 from tests.gossip.stores.databases import execute
 from tests.gossip.stores.driver_errors import django_error
@@ -64,18 +65,18 @@ def test_index_can_be_repaired_repeatedly_and_leaves_no_table_behind(alias, file
 
 @pytest.mark.parametrize("key", [None, 7, 1.5, "", b"", "k" * (Limits().key + 1)], ids=range(6))
 def test_key_of_is_none_for_impossible_key(key):
-    assert key_of((key, *entry_to_row(ENTRY)[1:], None)) is None
+    assert key_of((key, *entry_to_row(ENTRY)[1:])) is None
 
 
 def test_key_of_accepts_longest_key():
     entry = Entry("k" * Limits().key, 1, b"1")
-    assert key_of((*entry_to_row(entry), None)) == entry.key
+    assert key_of(entry_to_row(entry)) == entry.key
 
 
 def test_row_with_truncated_json_is_reported_as_hash_mismatch():
     key, version, _, *rest = entry_to_row(ENTRY)
     with pytest.raises(ValueError, match="the value does not match its hash"):
-        entry_from_row((key, version, '{"a":', *rest, None))
+        entry_from_row((key, version, '{"a":', *rest))
 
 
 def test_sqlite_error_during_scan_is_raised_without_retry(alias):

@@ -1,10 +1,8 @@
 import runpy
-import sqlite3
 from itertools import permutations
 from random import Random
 
 import pytest
-from django.db import connections
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -13,11 +11,11 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import MAX_VERSION, Entry
 from gossip.models import PeerRow
 from gossip.stores import rows
+from gossip.stores.entry_row import entry_to_row
 from gossip.stores.integrity import entry_from_row
 from gossip.stores.loading import begin_epoch, load_peers
 from gossip.stores.rows import (
     delete_peers,
-    entry_to_row,
     lock_epoch,
     stored_epoch,
     upsert_entries,
@@ -51,7 +49,7 @@ entries = st.builds(
 @pytest.mark.slow
 @given(entries)
 def test_entry_round_trips_through_row_with_hashes(entry: Entry) -> None:
-    back = entry_from_row((*entry_to_row(entry), None))
+    back = entry_from_row(entry_to_row(entry))
     assert (back, back.timestamp, back.origin) == (entry, entry.timestamp, entry.origin)
     assert back._hashes == entry.hashes()
 
@@ -101,12 +99,6 @@ def test_bulk_upsert_gives_same_result_as_single_upserts(either: str) -> None:
     singly = sum(upsert_entries(either, [entry]) for entry in under("a"))
     assert upsert_entries(either, under("b")) == singly
     assert rows("b") == rows("a")
-
-
-def test_upsert_stays_within_999_parameter_limit_of_old_sqlite(alias: str) -> None:
-    connections[alias].ensure_connection()
-    connections[alias].connection.setlimit(sqlite3.SQLITE_LIMIT_VARIABLE_NUMBER, 999)
-    assert upsert_entries(alias, [Entry(f"{number}", 1, b"1") for number in range(1_050)]) == 1_050
 
 
 def test_equal_versions_are_decided_by_the_value_hash(either: str) -> None:

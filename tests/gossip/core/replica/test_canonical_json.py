@@ -10,8 +10,8 @@ from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
 from gossip.core.replica.canonical_json import canonical, depth_exceeds, normalise, parse, respelled
 from gossip.core.replica.entries import Entry
+from gossip.stores.entry_row import entry_to_row
 from gossip.stores.integrity import entry_from_row
-from gossip.stores.rows import entry_to_row
 from tests.support.child_process import ROOT
 
 LIMITS = Limits()
@@ -61,7 +61,7 @@ def test_reformatting_numbers_stored_by_older_release_does_not_change_entry_hash
     stored: bytes, today: bytes
 ) -> None:
     assert respelled(stored) == today
-    assert entry_from_row((*entry_to_row(Entry("k", 5, stored)), None)).raw == today
+    assert entry_from_row(entry_to_row(Entry("k", 5, stored))).raw == today
     # Both spellings must compare equal, so that old and new releases find nothing to repair.
     earlier, later = Entry("k", 5, stored), Entry("k", 5, today)
     assert (earlier, earlier.hash, earlier.tag) == (later, later.hash, later.tag)

@@ -32,7 +32,7 @@ from gossip.core.effects import (
 )
 from gossip.core.events import Instant
 from gossip.core.links import Link, Links
-from gossip.core.members.record import CAPABILITIES, PeerRecord
+from gossip.core.members.record import NATIVE, PeerRecord
 from gossip.core.replica.phases import Phase
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import Stats
@@ -100,7 +100,7 @@ class Context:
             gossip_endpoint=config.gossip_endpoint,
             api_endpoint=config.api_endpoint,
             region=config.region,
-            capabilities=CAPABILITIES,
+            capabilities=(NATIVE,),
             version="1.0.0",  # As TypeScript nodes have it.
             name=config.name,
             software=config.software,

@@ -5,7 +5,7 @@
 | `standing` | the sync status |
 | `cluster` | the cluster name at the last start |
 | `tags`, `tags_origin` | see `gossip.stores.tags` |
-| `withheld`, `incarnation` | needed for a rollback to 0.13.0. See `begin_sync_status` |
+| `incarnation` | shows that a status was saved, so that its loss is noticed |
 
 A database whose node last ran before this table existed has a node row, but none of these rows. Its
 data counts as complete.
@@ -60,9 +60,7 @@ def begin_sync_status(alias: str, before: NodeRow, incarnation: int) -> SyncStat
         )
         log.warning("standing_damaged", detail=detail)
         sync_status = UNREADABLE
-    # After a rollback, 0.13.0 reports the status as damaged unless both extra rows exist. It also
-    # resets parts of the status unless `incarnation` matches the node's row.
-    write_parts(alias, standing=sync_status, withheld=(), incarnation=incarnation)
+    write_parts(alias, standing=sync_status, incarnation=incarnation)
     return sync_status
 
 

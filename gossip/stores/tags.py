@@ -22,7 +22,7 @@ log = get_logger()
 
 class _Origin(msgspec.Struct, frozen=True):
     incarnation: int
-    """This becomes outdated after a rollback to 0.13.0, which doesn't save tags."""
+    """Reveals a start that didn't save tags. Release 0.14.0 discards tags without this field."""
     database: tuple[int, int]
     """See `_fingerprint`."""
     configured: dict[str, str]
@@ -47,7 +47,7 @@ def begin_tags(
     last = read_part(alias, "tags_origin", _Origin)
     kept: TagTable = {}
     if renamed or last is None or (last.incarnation, last.database) != (before, now.database):
-        why = "its database was copied, or was last used by another node or by 0.13.0"
+        why = "its database was copied, or was last used by another node or an old release"
     else:
         why = "GOSSIP_TAGS has changed for them"
         kept = {

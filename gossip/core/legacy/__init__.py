@@ -1,4 +1,4 @@
-"""Compatibility with legacy nodes: the earlier TypeScript implementation, and early 0.1 nodes.
+"""Compatibility with legacy nodes, which run the earlier TypeScript implementation.
 
 Legacy nodes don't sign their member descriptors. All other nodes are called *native*. Start reading
 at `LegacyNodes` in `membership`.

@@ -74,12 +74,6 @@ LOG_INTERVAL = 10.0
 _MAX_REFUSALS = 100
 """How many distinct log messages about refused peers to remember."""
 _NONCE_SIZE = 32
-_JOINS_AGAIN = "again-"
-"""The prefix of our nonce, which announces that we will repeat our `join` after authenticating.
-
-Release 0.13.0 needs it. Otherwise, it accepts the first, unencrypted `join` in `accept` mode. The
-proofs cover the nonce, so an attacker can't remove the prefix.
-"""
 
 
 class AdmissionControl:
@@ -135,7 +129,7 @@ class AdmissionControl:
         if self._rules.mode is Admission.OFF or link.dialed is None:
             return Greeting(self._rules.cluster)
         if link.id not in self._handshakes:
-            nonce = _JOINS_AGAIN + self._context.rng.randbytes(_NONCE_SIZE).hex()
+            nonce = self._context.rng.randbytes(_NONCE_SIZE).hex()
             self._handshakes[link.id] = Handshake(
                 dialer=self._context.config.node_id,
                 greeting=Greeting(self._rules.cluster, self._key.public, nonce),

@@ -20,12 +20,6 @@ from gossip.core.wire.fields import MALFORMED, to_json
 
 NATIVE = "gx2"
 """The capability of nodes that sign their records. A node without it counts as a legacy node."""
-CAPABILITIES = NATIVE, "post1", "keep1", "eager1", "mesh64"
-"""The capabilities that this node announces.
-
-Every native node has all of them, so we check only for `NATIVE`. Release 0.13.0 checks the others
-before it sends messages, asks for copies, chooses eager links or forms a full mesh of 64 nodes.
-"""
 
 CACHED_RECORDS = 4_096
 """How many decoded records, and how many decoded member rows, a process caches.
@@ -98,7 +92,7 @@ class PeerRecord(
     heartbeat: int = 0
     """The node's heartbeat interval, in milliseconds.
 
-    It is 0 for a legacy node. Release 0.13.0 sends no `leave` to a native peer that omits it.
+    It is 0 for a legacy node. A peer with a shorter interval pings this node (see `heartbeats`).
     """
     incarnation: int = 0
     """A sequence number that increases each time that the node publishes its record."""

@@ -71,10 +71,7 @@ class Greeting(msgspec.Struct, frozen=True):
     """The name of the sender's cluster."""
     node_key: str = ""
     nonce: str = ""
-    """32 random bytes in hex, sent by the node that opened the connection if it can authenticate.
-
-    The prefix `again-` announces that the node will send a second `join` after authentication.
-    """
+    """32 random bytes in hex, sent by the node that opened the connection, to authenticate."""
     to: str = ""
     """The ID of the member that the sender expects here, if it must not join any other node."""
 
@@ -206,7 +203,7 @@ class Pulled(Exchange, frozen=True, tag="pulled"):
     """Whether the sender confirms that it has saved the leaving node's entries to disk.
 
     Nodes always set it. Keep the default False, because defaults are omitted from frames, and
-    release 0.13.0 treats a missing field as unconfirmed.
+    the receiver treats a missing field as unconfirmed.
     """
 
 

@@ -38,8 +38,7 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
     """The node ID of the sender, which may be the local node."""
     topic: str
     """The topic that the sender chose."""
-    # The field is called `value` when it is encoded, as in release 0.13.0.
-    raw: bytes = msgspec.field(name="value")
+    raw: bytes
     """The content as normalized JSON."""
     to: str | None = None
     """The recipient's node ID, or `None` if the message was sent to all members."""

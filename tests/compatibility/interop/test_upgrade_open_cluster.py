@@ -1,4 +1,4 @@
-"""A cluster of release 0.13.0 that has no key is upgraded one machine at a time."""
+"""A cluster of the last release that has no key is upgraded one machine at a time."""
 
 from contextlib import ExitStack
 from functools import partial
@@ -14,7 +14,7 @@ from tests.support.network.network_namespace import (
     skip_without_own_network,
 )
 from tests.support.nodes.cluster import with_key
-from tests.support.nodes.earlier_releases import checkout, run_from
+from tests.support.nodes.earlier_releases import NEWEST_RELEASE, checkout, run_from
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.waiting import eventually
 
@@ -46,6 +46,7 @@ class MachineNode(NodeProcess):
             "HOST": "0.0.0.0",
             "GOSSIP_PUBLIC_URL": f"ws://{machine.address}:{PORT}/ws",
             "GOSSIP_BOOTSTRAP_PEERS": f"ws://{ADDRESSES[0]}:{PORT}/ws",
+            "GOSSIP_ADMISSION": "off",
             "GOSSIP_HTTP_ACCESS": "local",
         }
         super().__init__(PORT, directory / machine.address, settings=settings)
@@ -72,16 +73,9 @@ def upgrade(nodes, key):
                 node.bring_up()
                 eventually(lambda: is_one_cluster(nodes))
 
-    def install_new_release(node):
-        run_from(node, None)
-        node.start()
-        assert node.wait_ended() != 0
-        assert "GOSSIP_ADMISSION=off" in node.tail().partition("needs a cluster key")[2]
-        node.settings["GOSSIP_ADMISSION"] = "off"
-
     clients = [node.client for node in nodes]
     with UpgradeTraffic(clients) as traffic:
-        restart_each(traffic, install_new_release)
+        restart_each(traffic, lambda node: run_from(node, None))
         restart_each(traffic, lambda node: node.settings.update(key, GOSSIP_ADMISSION="accept"))
         eventually(lambda: all("admission" not in str(each.health()) for each in clients))
         restart_each(traffic, lambda node: node.settings.pop("GOSSIP_ADMISSION"))
@@ -91,7 +85,7 @@ def upgrade(nodes, key):
 
 def test_open_cluster_upgrades_and_adds_key_without_splitting(tmp_path):
     skip_without_own_network()
-    old = checkout(tmp_path / "code", "0.13.0")
+    old = checkout(tmp_path / "code", NEWEST_RELEASE)
 
     def run():
         add_switch("10.0.0.254")

@@ -57,7 +57,7 @@ async def test_the_list_of_peers_begins_with_this_node(
         "status": "active",
         "lastSeen": SEEN,
         "region": "local",
-        "capabilities": ["gx2", "post1", "keep1", "eager1", "mesh64"],
+        "capabilities": ["gx2"],
         "version": "1.0.0",
         "heartbeatCount": 7,
         "tags": {},
@@ -115,7 +115,7 @@ async def test_p2p_list_of_peers_omits_this_node(client: httpx2.AsyncClient) -> 
                 "status": "active",
                 "lastSeen": SEEN,
                 "region": "local",
-                "capabilities": ["gx2", "post1", "keep1", "eager1", "mesh64"],
+                "capabilities": ["gx2"],
                 "version": "1.0.0",
             }
         ],

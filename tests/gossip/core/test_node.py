@@ -70,9 +70,9 @@ def test_stopping_node_pushes_last_writes_before_announcing_departure() -> None:
     assert closed(effects) == {1: 1000, 2: 1000}
 
 
-def test_node_announces_capabilities_and_heartbeat_that_release_0_13_checks() -> None:
+def test_node_announces_native_capability_and_heartbeat() -> None:
     own = Subject().own()
-    assert set(own.capabilities) == {"gx2", "post1", "keep1", "eager1", "mesh64"}
+    assert own.capabilities == ("gx2",)
     assert own.heartbeat == 10_000
 
 

@@ -10,7 +10,7 @@ from gossip.models import NodeRow
 from gossip.stores.damage import gap
 from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import upsert_entries
-from gossip.stores.sync_status import proven_sync_status, read_part, write_parts, write_sync_status
+from gossip.stores.sync_status import proven_sync_status, write_parts, write_sync_status
 
 SETTLED = SyncStatus(together=3, floor=4, contact=5, inherited=6)
 
@@ -35,14 +35,6 @@ def test_database_from_earlier_release_counts_as_complete_and_joined(either: str
     NodeRow.objects.using(either).create(node_id="me", incarnation=900, clock_floor=0)
     assert proven_sync_status(either).complete
     assert [started(either), started(either)] == [SyncStatus(contact=900)] * 2
-
-
-def test_every_start_writes_rows_that_rollback_to_0_13_needs(either: str) -> None:
-    for wall in 1_000_000, 2_000_000:
-        started(either, wall)
-        write_sync_status(either, SETTLED)
-        assert read_part(either, "withheld", list[str]) == []
-        assert read_part(either, "incarnation", int) == wall
 
 
 def test_stored_status_with_withheld_keys_is_loaded(either: str) -> None:

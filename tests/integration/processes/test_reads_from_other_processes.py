@@ -247,6 +247,8 @@ def test_reads_fall_back_to_database_while_node_is_down_or_frozen(
 def test_process_names_cause_if_worker_runs_another_release(tmp_path: Path) -> None:
     old = NodeProcess(free_port(), tmp_path / "node")
     code = earlier_releases.checkout(tmp_path / "code", earlier_releases.NEWEST_RELEASE)
+    # The current code has the last release's version until the next release is made.
+    (code / "gossip/version.py").write_text('__version__ = "0.0.1"\n')
     earlier_releases.run_from(old, code)
     with old:
         old.client.set("k", 1)

@@ -1,4 +1,4 @@
-"""Tests upgrades from 0.13.0, which has no table for the admin's sessions, and rollbacks to it."""
+"""Tests upgrades from 0.13.0, which has no table for the admin's sessions."""
 
 from contextlib import closing, suppress
 
@@ -41,12 +41,12 @@ def migrate(node, code):
 
 
 @pytest.mark.parametrize("on_postgres", [False, True])
-def test_login_works_after_upgrade_and_after_rollback(tmp_path, old, request, on_postgres):
+def test_login_works_after_upgrade(tmp_path, old, request, on_postgres):
     node = NodeProcess(free_port(), tmp_path / "node", settings=SUPERUSER)
     if on_postgres:
         server = request.getfixturevalue("postgres_server")
         node.settings |= {"DATABASE_URL": server.url(server.new_database())}
-    for code in (old, None, old):
+    for code in (old, None):
         run_from(node, code)
         if on_postgres:
             migrate(node, code or node.cwd)

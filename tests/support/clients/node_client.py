@@ -19,7 +19,7 @@ from gossip.core.members.record import PeerRecord
 from tests.support.core.frames import key_of, row, wire
 from tests.support.waiting import DEADLINE
 
-CAPABILITIES = ("gx2", "post1", "keep1", "eager1", "mesh64")
+CAPABILITIES = ("gx2",)
 """The capabilities that a real node announces."""
 HEARTBEAT = 10_000
 """The default heartbeat interval, in milliseconds."""

@@ -59,7 +59,7 @@ def record(node_id: str, **changes: Any) -> PeerRecord:
         "api_endpoint": f"http://{node_id}.example:3001",
         "gossip_endpoint": endpoint(node_id),
         "region": "local",
-        "capabilities": (NATIVE, "post1", "keep1", "eager1", "mesh64"),
+        "capabilities": (NATIVE,),
         "heartbeat": 10_000,
         "version": "1.0.0",
         "incarnation": WALL,

@@ -17,7 +17,9 @@ EARLIER_RELEASES = {
     "0.7.0": "3c807c46",
     # An owner's tables can have a separate database. Entries have no checksum.
     "0.11.0": "98d366e0",
+    # Entries have a checksum. There is no table for the admin's sessions.
     "0.13.0": "9cfdfe9e",
+    "0.14.0": "2b139489",
 }
 """One commit for each format of stored data, by version, from the oldest to the newest."""
 NEWEST_RELEASE = list(EARLIER_RELEASES)[-1]

@@ -36,11 +36,9 @@ def test_connecting_node_becomes_member_only_after_resending_join_over_encrypted
     assert Meeting(rules(dialing), rules(accepting)).together
 
 
-def test_nonce_announces_second_join_and_cannot_be_altered() -> None:
-    """Without the prefix, release 0.13.0 would accept the first, unencrypted `join`."""
-
+def test_nonce_of_first_join_cannot_be_altered() -> None:
     def between(_: int, frame: bytes) -> list[bytes]:
-        return [frame.replace(b'"nonce":"again-', b'"nonce":"')]
+        return [frame.replace(b'"nonce":"', b'"nonce":"0') if b'"join"' in frame else frame]
 
     meeting = Meeting(rules(ACCEPT), rules(ACCEPT), between=between)
     assert (meeting.acceptor.statuses(), meeting.codes) == ({}, {ACCEPTOR: CloseCode.NOT_ADMITTED})

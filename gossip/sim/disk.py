@@ -66,7 +66,7 @@ class Disk(msgspec.Struct):
         else:
             value = bytearray(entry.raw)
             value[len(value) // 2] ^= 1
-            self.entries[key] = replace(entry, raw=bytes(value))
+            self.entries[key] = replace(entry, raw=value.take_bytes())
 
     def load(self) -> Restored:
         """Remove the corrupt rows, and return the intact entries and the tombstone hashes."""

@@ -63,8 +63,8 @@ def _append(rows: QuerySet[HashBlockRow], signed: bool, items: list[bytes]) -> N
         if len(blocks[-1]) >= full:
             blocks.append(bytearray())
         blocks[-1] += item
-    for block in blocks:
-        rows.create(signed=signed, content=bytes(block), checksum=crc32(block, signed))
+    for block in map(bytearray.take_bytes, blocks):
+        rows.create(signed=signed, content=block, checksum=crc32(block, signed))
     for number in rows.order_by("-id").values_list("id", flat=True)[BLOCKS : BLOCKS + 1]:
         rows.filter(id__lte=number).delete()
 

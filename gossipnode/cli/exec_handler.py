@@ -17,8 +17,6 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import IO, Final, NamedTuple
 
-import typer
-
 from gossipnode.cli.exit_codes import ExitCode, Failure
 from gossipnode.cli.output import MAX_INPUT_BYTES, print_line, print_stderr
 
@@ -46,15 +44,16 @@ class Report(NamedTuple):
     """
 
 
-def follow[T](items: Iterable[T], handle: Callable[[T], int], *, once: bool) -> None:
+def follow[T](items: Iterable[T], handle: Callable[[T], int], *, once: bool) -> int:
     """Call `handle` for each item.
 
-    With `once`, exit after the first item, using the result of `handle` as the exit code.
+    With `once`, stop after the first item, and return the result of `handle` as the exit code.
     """
     for item in items:
         status = handle(item)
         if once:
-            raise typer.Exit(status)
+            return status
+    return ExitCode.DONE
 
 
 def deliver(report: Report, program: Program | None) -> int:

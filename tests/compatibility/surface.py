@@ -25,14 +25,13 @@ from pkgutil import resolve_name
 from typing import Any
 
 import django
-import typer
 from django.core.management import BaseCommand, get_commands, load_command_class
 
 import gossip
 from gossip.api.schema import document
 from gossip.conf.variables import VARIABLES
 from gossip.utils.http_errors import EFFECTS, Effect
-from gossipnode.cli.main import application
+from gossipnode.cli.main import COMMANDS, root_parser
 from tests.support.docs.manual import MAKEFILES, code_blocks, text_of
 
 type Parts = dict[str, str | None]
@@ -167,7 +166,10 @@ def _commands() -> Names:
         if app == "gossip":
             parser = load_command_class(app, name).create_parser("manage.py", name)
             yield from _argparse(f"manage.py {name}", parser)
-    yield from _typer("gossipnode", typer.main.get_command(application()))
+    # The other commands have the arguments of the management commands above. Of these, only record
+    # whether an argument is required.
+    for name, parts in _argparse("gossipnode", root_parser(COMMANDS)):
+        yield name, {part: default and "" for part, default in parts.items()}
 
 
 def _argparse(name: str, parser: argparse.ArgumentParser) -> Names:
@@ -180,7 +182,7 @@ def _argparse(name: str, parser: argparse.ArgumentParser) -> Names:
             default = None if action.required and action.nargs != "*" else _shown(action.default)
             parts |= dict.fromkeys(action.option_strings or [action.dest], default)
     # Leave out Django's standard flags, which depend on the Django version.
-    for flag in parts.keys() & _flags_of_django():
+    for flag in parts.keys() & (_flags_of_django() if "manage.py" in name else {"-h", "--help"}):
         del parts[flag]
     yield name, parts
 
@@ -188,12 +190,6 @@ def _argparse(name: str, parser: argparse.ArgumentParser) -> Names:
 def _flags_of_django() -> set[str]:
     actions = BaseCommand().create_parser("manage.py", "any")._actions
     return {flag for action in actions for flag in action.option_strings}
-
-
-def _typer(name: str, command: Any) -> Names:
-    yield name, {flag: None if one.required else "" for one in command.params for flag in one.opts}
-    for verb, inner in getattr(command, "commands", {}).items():
-        yield from _typer(f"{name} {verb}", inner)
 
 
 def _http() -> Names:

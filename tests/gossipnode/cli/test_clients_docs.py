@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from gossipnode.cli.django_commands import DJANGO_COMMANDS
 from gossipnode.cli.exit_codes import ExitCode
-from gossipnode.cli.main import application
+from gossipnode.cli.main import COMMANDS
 from tests.support.clients.cli_process import COMMAND
 from tests.support.docs.manual import code_blocks, commands, text_of
 from tests.support.docs.manual_shell import ManualShell, run_python_example
@@ -43,7 +44,7 @@ def test_keys_page_python_examples_print_documented_output(node: NodeProcess) ->
 
 def test_cli_reference_lists_every_command() -> None:
     listed = {name for cell in first_column("Command") for name in re.findall(r"`([a-z]+)", cell)}
-    assert listed == {command.name for command in application().registered_commands}
+    assert listed == {*COMMANDS, *DJANGO_COMMANDS}
 
 
 def test_cli_reference_lists_every_exit_code() -> None:

@@ -8,9 +8,10 @@ from pathlib import Path
 import pytest
 
 from gossip import __version__
-from gossipnode.cli.main import application, main
+from gossipnode.cli.django_commands import DJANGO_COMMANDS
+from gossipnode.cli.main import COMMANDS, main
 from tests.support.child_process import ROOT, checkout_environment, run_command, run_python
-from tests.support.clients.cli_process import COMMAND, Ended, Script, on_terminal
+from tests.support.clients.cli_process import COMMAND, Ended, Script
 from tests.support.nodes.node_process import NodeProcess
 
 
@@ -30,20 +31,45 @@ def test_commands_do_not_import_unneeded_packages(script: Script, node: NodeProc
     assert {"django", "httpx2"} & loaded(script, "--version") == set()
     assert {"django", "httpx2"} & loaded(script, "get", "quick", "--json") == {"httpx2"}
     assert "httpx2" not in loaded(script, "key")
-    assert {"typer", "pydantic", "click", "rich"} & loaded(script, "get", "quick") == set()
+    assert {"argcomplete", "rich"} & loaded(script, "get", "quick") == set()
+
+
+@pytest.mark.parametrize(
+    ("words", "value"),
+    [
+        (["mixed", "--string", "a"], "a"),
+        (["--ttl", "60", "mixed", "--parse", "--", "-1"], -1),
+        (["--", "mixed", "--"], "--"),
+        (["mixed", "--", "--json"], "--json"),
+        (["mixed", "@file"], "@file"),
+    ],
+)
+@pytest.mark.slow
+def test_options_and_dashes_may_come_between_arguments(script, node, words, value):
+    assert script("set", *words) == Ended(0, "")
+    assert node.client.data("mixed") == {"mixed": value}
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("key", ["plain/a", "plain/none", "", "plain/\x1b ü", "k" * 5000])
-def test_get_fast_path_gives_same_result_as_full_parser(
-    script: Script, node: NodeProcess, key: str
-) -> None:
-    node.client.set("plain/a", {"a": [1]})
-    node.client.set("plain/\x1b ü", "text")
-    assert script("get", key) == script("get", "--", key)
-    for url in (script.environment["GOSSIP_URL"], "", "--json"):
-        assert script("get", key, "--url", url) == script("get", "--url", url, "--", key)
-        assert script("get", key, f"--url={url}") == script("get", f"--url={url}", "--", key)
+def test_value_of_option_may_begin_with_dash(script):
+    ended = script("members", "--tag", "-x")
+    assert "name must consist of" in ended.errors
+    assert ended == script("members", "--tag=-x")
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        ["get", "a", "--tokn", "secret"],
+        ["get", "a", "--tokn=secret"],
+        ["--tokn", "secret", "get", "a"],
+        ["get", "a", "-tsecret"],
+        ["get", "--token", "-secret"],
+    ],
+)
+def test_usage_error_does_not_show_token(capsys, arguments):
+    assert main(arguments) == 2
+    assert "secret" not in capsys.readouterr().err
 
 
 def test_pyproject_script_entry_point_is_main() -> None:
@@ -56,11 +82,7 @@ def test_pyproject_script_entry_point_is_main() -> None:
 def test_help_and_version_are_printed(script: Script) -> None:
     assert script("--version") == Ended(0, f"{__version__}\n")
     assert script().output == script("--help").output
-    assert script("get", "-h").output.startswith("Usage: gossipnode get ")
-    for command in ((), ("set",)):
-        shown = on_terminal(script.environment, *command, "--help").output
-        assert "─" in shown
-        assert "bool" not in shown
+    assert script("get", "-h").output.startswith("usage: gossipnode get ")
 
 
 @pytest.mark.parametrize("columns", ["60", "200"])
@@ -68,24 +90,29 @@ def test_help_shows_untruncated_summary_for_each_command(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, columns: str
 ) -> None:
     monkeypatch.setenv("COLUMNS", columns)
-    assert main(["--help"]) == 0
-    listed = capsys.readouterr().out.partition("Commands:")[2]
-    summaries = [" ".join(each.split()) for each in re.split(r"\n  \w+", listed)[1:]]
-    assert len(summaries) == len(application().registered_commands)
+    assert main([]) == 0
+    listed = capsys.readouterr().out.partition("  COMMAND\n")[2]
+    summaries = [" ".join(each.split()) for each in re.split(r"(?m)^    \w+", listed)[1:]]
+    assert len(summaries) == len(COMMANDS | DJANGO_COMMANDS)
     assert [each for each in summaries if not re.fullmatch(r"[A-Z][^.;:]+\.", each)] == []
 
 
 @pytest.mark.parametrize(
     ("arguments", "line"),
     [
-        (["nothing"], "No such command 'nothing'."),
-        (["get"], "Missing argument 'KEY'."),
-        (["get", "a", "b"], "Got unexpected extra argument(s) (b)"),
+        (["nothing"], "argument COMMAND: invalid choice: 'nothing'"),
+        (["get"], "the following arguments are required: KEY"),
+        (["get", "a", "b"], "Too many arguments: b. "),
+        (["health", "b"], "Too many arguments: b. "),
+        (["get", "a", "--js"], "No such option: --js. Did you mean --json?"),
+        (["set", "a", "-hello there"], "No such option: -h"),
+        (["get", "a", "--url"], "argument --url: expected one argument"),
+        (["wait", "a", "--timeout", "-1"], "--timeout must be at least 0"),
         (["get", "--nothing"], "No such option: --nothing"),
-        (["set", "a", "b", "--ttl", "x"], "Invalid value for '--ttl': "),
-        (["set", "a", "b", "--if-version", "-1"], "Invalid value for '--if-version': "),
+        (["set", "a", "b", "--ttl", "x"], "argument --ttl: "),
+        (["set", "a", "b", "--if-version", "-1"], "argument --if-version: "),
         (["set", "a", "b", "--if-absent", "--if-version", "1"], "Use either --if-absent or "),
-        (["members", "--status", "x"], "Invalid value for '--status': 'x' is not one of "),
+        (["members", "--status", "x"], "argument --status: invalid choice: 'x'"),
     ],
 )
 def test_invalid_arguments_print_one_line_error(
@@ -114,6 +141,8 @@ def test_full_disk_on_stdout_prints_one_line_error(script: Script, node: NodePro
         ("gossipnode get --js", ["--json"]),
         ("gossipnode run --no-w", ["--no-web"]),
         ("gossipnode get complete/", ["complete/a", "complete/b"]),
+        ("gossipnode get --url URL complete/", ["complete/a", "complete/b"]),
+        ("gossipnode --url URL wait complete/", ["complete/a", "complete/b"]),
     ],
 )
 def test_shell_completion_offers_commands_options_and_keys(
@@ -129,11 +158,14 @@ def test_shell_completion_offers_commands_options_and_keys(
         "other",
     ):
         node.client.set(key, 1)
+    url, output = script.environment["GOSSIP_URL"], script.directory / "offered"
+    line = typed.replace("URL", url)
     asked = checkout_environment(
-        GOSSIP_URL=script.environment["GOSSIP_URL"],
-        _GOSSIPNODE_COMPLETE="complete_bash",
-        COMP_WORDS=typed,
-        COMP_CWORD=str(len(typed.split()) - 1),
+        GOSSIP_URL="" if "URL" in typed else url,
+        _ARGCOMPLETE="1",
+        _ARGCOMPLETE_STDOUT_FILENAME=str(output),
+        COMP_LINE=line,
+        COMP_POINT=str(len(line)),
     )
-    done = run_python("-m", "gossipnode", env=asked, status=None)
-    assert done.stdout.split() == offered
+    run_python("-m", "gossipnode", env=asked)
+    assert output.read_text().split() == offered

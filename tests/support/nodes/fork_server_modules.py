@@ -34,7 +34,6 @@ for name in (
     "twisted.web.http",
     "httpx2",
     "rich.console",
-    "typer",
     "gossip.conf",
     "gossip.runtime.engine",
     "gossip.stores.identity",

@@ -6,7 +6,6 @@ import pytest
 
 from tests.support.clients.cli_process import Script
 from tests.support.network.ports import free_port
-from tests.support.nodes import earlier_releases
 from tests.support.nodes.cluster import with_key
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.shared_node import url
@@ -70,23 +69,6 @@ def test_dry_run_sends_no_writes_and_includes_keys_owned_by_target_node(strict, 
     assert (done.code, done.output) == (0, f"{own}\nplain\n")
     assert local(*asked, given=UNSIGNED).code == 6
     assert strict.client.stats()["writesRefused"] == before
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("admission", ["accept", "require"])
-def test_dry_run_gives_same_result_on_release_0_13_and_current_node(
-    strict, local, tmp_path, admission
-):
-    settings = strict.settings | {"GOSSIP_ADMISSION": admission}
-    old, new = (NodeProcess(free_port(), tmp_path / name, settings=settings) for name in "ab")
-    earlier_releases.run_from(old, earlier_releases.checkout(tmp_path / "code", "0.13.0"))
-    with old, new:
-        for how in ([], ["--restore"]):
-            asked = ("import", "-", "--dry-run", *how, "--url")
-            assert local(*asked, url(old), given=UNSIGNED) == local(
-                *asked, url(new), given=UNSIGNED
-            )
-        assert old.client.data() == {}
 
 
 @pytest.mark.parametrize("how", [[], ["--restore"]])

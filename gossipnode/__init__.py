@@ -8,7 +8,7 @@ loads our plugin.
 
 import sys
 
-# Check this before importing `gossip`, where Python 3.13 and older fail with a `SyntaxError`.
+# Check this before importing `gossip`, where older versions of Python fail with a `SyntaxError`.
 if sys.version_info < (3, 15):  # noqa: UP036
     sys.exit(
         "Python 3.15 or newer is required. Create a virtual environment with it, and install"

@@ -24,6 +24,7 @@ from gossip.transport import tls as tls_module
 from gossip.transport.fetcher import HttpFetcher
 from gossip.transport.tls import PeerTls, server_tls
 from tests.gossip.transport.loopback_links import HERE, linked, node
+from tests.support.child_process import run_python
 from tests.support.fakes.fake_resolver import leading_to
 from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess
@@ -339,3 +340,14 @@ def test_expiring_client_certificate_appears_in_health_and_node_stays_ready(
     with NodeProcess(free_port(), tmp_path / "n", settings=settings) as process:
         eventually(lambda: "certificate: GOSSIP_CLIENT" in str(process.client.health()["reasons"]))
         process.wait_ready()
+
+
+@pytest.mark.slow
+def test_node_without_certificate_does_not_load_x509() -> None:
+    """A `NamedTuple` evaluates its annotations, which would resolve the lazy import."""
+    code = (
+        "import os; os.environ['DJANGO_SETTINGS_MODULE'] = 'gossipnode.settings'\n"
+        "import sys, gossipnode.asgi, gossip.host.builder, gossip.transport.tls\n"
+        "print('cryptography.x509' in sys.modules)"
+    )
+    assert run_python("-c", code).stdout == "False\n"

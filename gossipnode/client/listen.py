@@ -42,8 +42,6 @@ from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent, expecte
 from gossipnode.client.transport_errors import to_client_error
 from gossipnode.client.watch import HEARTBEAT, IDLE_TIMEOUT, BacklogEstimator, log_move
 
-DEFAULT_WAIT: Final = 5.0
-"""The default number of seconds for which a query waits for replies."""
 SHORT_IDLE_TIMEOUT: Final = 3.0 * HEARTBEAT
 """The seconds of silence after which a listener with several URLs switches nodes. This is longer
 than a watch waits before reconnecting, because a listener can lose messages whenever it reconnects.

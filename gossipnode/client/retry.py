@@ -58,6 +58,8 @@ FAILOVER_TIMEOUT: Final = 2.0
 """The seconds to wait for a connection, or for the response to a read, while there are nodes that
 the call hasn't tried yet. This allows for one lost packet when connecting.
 """
+DEFAULT_WAIT: Final = 5.0
+"""The default number of seconds for which a query waits for replies."""
 RETRIES: Final = 2
 """The default number of retries. Their backoff delays total at most 0.3 s, so that a script fails
 quickly when its node is down.

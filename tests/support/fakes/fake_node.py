@@ -5,7 +5,6 @@ For a fake that behaves like a healthy node, use `gossip.testing` instead.
 
 import asyncio
 from collections.abc import AsyncIterator
-from functools import partial
 
 import msgspec
 
@@ -106,7 +105,10 @@ class FakeNode:
         return None
 
     def scan(self, wanted: Scan) -> AsyncIterator[list[Entry]]:
-        return by_prefix(wanted, partial(self.entries, live=wanted.live))
+        # Select the entries at the time of the call, as a real node does.
+        prefixes = wanted.within or (wanted.prefix,)
+        listings = {each: self.entries(each, wanted.after, live=wanted.live) for each in prefixes}
+        return by_prefix(wanted, lambda prefix, _: listings[prefix])
 
     def entries(
         self, prefix: str = "", after: str = "", *, live: bool = False

@@ -216,3 +216,9 @@ def allowed(rng: random.Random): return rng.random()
 def forbidden(): return random.random(), open("x")
 """
     assert sorted(impure(ast.parse(program))) == ["open", "random.choice", "random.random", "time"]
+
+
+def test_core_has_no_lazy_imports() -> None:
+    """A lazy import opens files while the core handles an event, and a failure stops the node."""
+    files = (ROOT / "gossip" / "core").rglob("*.py")
+    assert [file.name for file in files if "\nlazy " in file.read_text()] == []

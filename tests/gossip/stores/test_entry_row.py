@@ -68,6 +68,15 @@ def test_backup_without_later_column_is_read(alias, tmp_path):
     assert field_values(found) == field_values(replace(ENTRY, signature=None))
 
 
+def test_backup_with_damaged_signature_keeps_value(alias, tmp_path):
+    upsert_entries(alias, [ENTRY])
+    with closing(sqlite3.connect(tmp_path / "backup")) as copy:
+        connections[alias].connection.backup(copy)
+        copy.execute("UPDATE gossip_entry SET signature = CAST(x'ff41' AS TEXT)")
+        copy.commit()
+    assert list(backup_entries(tmp_path / "backup", "")) == [replace(ENTRY, signature=None)]
+
+
 def test_every_field_survives_export_and_import(either):
     upsert_entries(either, [ENTRY])
     export = [chunk.decode() for _, chunk in export_chunks(alias=either)]

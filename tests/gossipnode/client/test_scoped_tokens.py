@@ -68,7 +68,8 @@ def test_watch_reports_keys_of_wider_scope_and_ends_at_narrower_scope(
     connect, address, admin, grant
 ):
     # Use more than one page, because a watch repeats a shorter listing anyway.
-    admin.batch([Write(f"app/one/{number}", 1) for number in range(PAGE + 1)])
+    admin.batch([Write(f"app/one/{number}", 1) for number in range(PAGE)])
+    admin.set(f"app/one/{PAGE}", 1)
     admin.set("app/two/old", 1)
     grant("app/one/")
     changes = connect(address, "w").watch("app/", current=True)

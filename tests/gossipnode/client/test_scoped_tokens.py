@@ -44,7 +44,9 @@ def grant(file, address):
         new.rename(file)
 
         def readable():
-            response = httpx2.get(f"{address}/gossip/state", headers={"Authorization": "Bearer w"})
+            # Ask for an empty page, because a change of the scope breaks off a listing of keys.
+            page = f"{address}/gossip/state?after=z"
+            response = httpx2.get(page, headers={"Authorization": "Bearer w"})
             return response.json().get("state", {}).get("readable")
 
         eventually(lambda: readable() == [prefix])

@@ -1,7 +1,7 @@
 """Django settings for a standalone node. You can edit them: see docs/django/extend.md.
 
-The comments here and docs/reference/project.md explain each difference from Django's project
-template. The node's own settings are environment variables, which are read once, below.
+The comments here explain each difference from Django's project template. The node's own settings
+are environment variables, which are read once, below.
 """
 
 import os
@@ -21,6 +21,10 @@ from gossip.core.errors import ConfigurationError
 
 BASE_DIR = Path(__file__).resolve().parent.parent
 
+# GOSSIP holds the node's own configuration. Don't replace it with a dictionary. To change a value,
+# set its environment variable. The `default` entry of DATABASES is the node's own database, so a
+# node without extra apps needs no `migrate` command and only one backup.
+#
 # To read a `.env` file, call python-dotenv's `load_dotenv()` here. Set PORT and HOST in the shell,
 # and not in that file, because `runserver` and Daphne choose their address before this code runs.
 try:
@@ -40,7 +44,11 @@ CACHES = caches_of(GOSSIP)
 # The node publishes changes here for your consumers. See docs/django/consumers.md.
 CHANNEL_LAYERS = {"default": channel_layer_of(GOSSIP)}
 
+# DEBUG is off, because these settings are also used in production.
 DEBUG = False
+# SECRET_KEY comes from DJANGO_SECRET_KEY. Without that variable, the node generates a key and
+# stores it in its data directory, so set the variable when you add an app.
+#
 # The key is loaded lazily, so that commands such as `manage.py migrate` don't create or read it,
 # and so that `rungossip --offline` can switch to its temporary data directory first.
 SECRET_KEY = SimpleLazyObject(lambda: secret_key(in_force.GOSSIP))
@@ -48,6 +56,15 @@ SECRET_KEY = SimpleLazyObject(lambda: secret_key(in_force.GOSSIP))
 # GOSSIP_ALLOWED_HOSTS. Health checks and /ws are exempt. Other packages treat "*" as allowing every
 # host. If you remove the "*", the node accepts only the hosts that you list.
 ALLOWED_HOSTS = ["*"]
+
+# DATA_UPLOAD_MAX_MEMORY_SIZE has Django's default of 2.5 MiB, but here it limits the whole request
+# body, including uploaded files. A larger upload fails with 413, so raise it if you need to. The
+# server's other request limits, and GOSSIP_HTTP_ACCESS=local, apply to your own views too.
+
+# All loggers write to standard error, unless you add a handler to the root logger. If you define
+# LOGGING, include `"disable_existing_loggers": False`. 4xx responses and security events aren't
+# logged, because anyone could use them to flood the log. To log them, set the level of the loggers
+# `django.request` and `django.security` to WARNING.
 
 # Before you add an app, copy the first code block of docs/django/extend.md to the end of this file.
 # It sets up a separate database and a list of allowed hosts.
@@ -71,7 +88,11 @@ INSTALLED_APPS = [
 #
 # `HostCheck` rejects unknown hosts with a JSON error, which prevents DNS rebinding attacks. If you
 # define X_FRAME_OPTIONS, or any setting that starts with SECURE_, the node's views send Django's
-# security headers too.
+# security headers too. SECURE_SSL_REDIRECT also redirects the health checks, unless you set
+# SECURE_REDIRECT_EXEMPT = [r"^healthz$", r"^readyz$"].
+#
+# To let pages on other origins call the node's views, list those origins in GOSSIP_CORS_ORIGINS.
+# Installing django-cors-headers isn't enough.
 MIDDLEWARE = [
     "gossip.api.middleware.HostCheck",
     "django.middleware.security.SecurityMiddleware",
@@ -87,7 +108,9 @@ MIDDLEWARE = [
 # in addition to its tokens. They don't protect /ws, or public views such as /healthz and /readyz.
 # To treat a node token as an authenticated user in the node's views (but not in yours), add
 # "gossip.api.authentication.NodeToken". You can combine it with other classes that read the
-# Authorization header, such as JWT authentication.
+# Authorization header, such as JWT authentication. For throttling, each scoped token is a separate
+# user, and all other tokens count as a single user. With `SessionAuthentication`, a logged-in user
+# needs an API token to save keys on the status page, because that page sends no CSRF token.
 #
 # Your versioning, renderer and content negotiation classes don't apply to the node's views. There,
 # `request.version` and `request.versioning_scheme` are always None, and
@@ -95,6 +118,9 @@ MIDDLEWARE = [
 # version, make it accept None.
 REST_FRAMEWORK: dict[str, Any] = {}
 
+# If you name another module here, add the patterns from `gossip.urls.admin_urls("admin")` to it.
+# Before you put the admin inside `i18n_patterns()`, read the docstring of `AdminHandler` in
+# gossip/project/handlers.py. An `AdminSite` of your own doesn't limit failed logins.
 ROOT_URLCONF = "gossipnode.urls"
 # The project has no wsgi.py, because nodes communicate over WebSockets. Add your Channels consumers
 # to gossipnode/routing.py.
@@ -116,7 +142,9 @@ TEMPLATES = [
         },
     }
 ]
-# `gossip.host.static_files` serves static files directly from the apps' directories.
+# `gossip.host.static_files` serves static files directly from the apps' directories, so you don't
+# need `collectstatic`. Unless DEBUG is on, restart the node after you change a file. If you use
+# hashed file names, serve STATIC_ROOT with a web server, because the node doesn't.
 STATIC_URL = f"{GOSSIP.path_prefix}/static/"
 
 # Browsers share cookies between ports, so nodes on one host need different cookie names. The names
@@ -154,6 +182,9 @@ TIME_ZONE = "UTC"
 USE_I18N = False
 USE_TZ = True
 
+# `rungossip` skips Django's URL checks and any system checks that have no tag, because they would
+# load the admin at every start. Run `python manage.py check` when you deploy.
+#
 # A proxy usually provides what these checks ask for.
 SILENCED_SYSTEM_CHECKS = [
     "security.W004",  # HSTS

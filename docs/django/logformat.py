@@ -1,4 +1,16 @@
-"""A formatter that writes the log as JSON. See "Log as JSON" in docs/reference/project.md."""
+"""A formatter that writes the log as JSON.
+
+Copy this file to `gossipnode/logformat.py`, and add a handler to the root logger in
+`gossipnode/settings.py`::
+
+    LOGGING = {
+        "version": 1,
+        "disable_existing_loggers": False,
+        "formatters": {"json": {"()": "gossipnode.logformat.JSONFormatter"}},
+        "handlers": {"console": {"class": "logging.StreamHandler", "formatter": "json"}},
+        "root": {"handlers": ["console"], "level": "INFO"},
+    }
+"""
 
 import json
 import logging

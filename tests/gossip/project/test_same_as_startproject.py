@@ -173,7 +173,7 @@ def test_node_errors_stay_json_when_project_has_custom_error_pages(projects):
     assert projects[1].client.get("/gossip/nowhere").json["success"] is False
 
 
-def test_reference_or_comment_explains_every_setting_that_differs_from_startproject(tmp_path):
+def test_comment_explains_every_setting_that_differs_from_startproject(tmp_path):
     start_project(tmp_path)
     template = vars(global_settings) | runpy.run_path(tmp_path / SETTINGS)
     # Some settings only differ if `PUBLIC_URL` uses HTTPS or has a path.
@@ -181,10 +181,6 @@ def test_reference_or_comment_explains_every_setting_that_differs_from_startproj
         ours = runpy.run_path(ROOT / SETTINGS) | {"SECRET_KEY": "lazy"}
     names = {name for name in ours if re.fullmatch("[A-Z][A-Z0-9_]+", name)} - {"BASE_DIR"}
     differing = {name for name in names if ours[name] != template.get(name)}
-    cells = re.findall(r"^\| (.*?) \|", text_of("docs/reference/project.md"), re.MULTILINE)
-    listed = set(re.findall(r"`([A-Z0-9_]+)`", "".join(cells)))
-    # This setting has Django's default value, but is documented because its meaning differs.
-    assert listed - differing == {"DATA_UPLOAD_MAX_MEMORY_SIZE"}
     # A comment explains the settings that it names, and those that the next line assigns.
     comments = re.findall(r"^(?:#.*\n)+(?:\w+ ?[=:] )*", text_of(SETTINGS), re.MULTILINE)
-    assert differing - listed <= set(re.findall(r"\w+", "".join(comments)))
+    assert differing <= set(re.findall(r"\w+", "".join(comments)))

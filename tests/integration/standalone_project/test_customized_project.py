@@ -26,7 +26,7 @@ from tests.integration.standalone_project.customized_project import (
     statuses,
 )
 from tests.support.clients.admin_browser import NAME, PASSWORD, Browser
-from tests.support.docs.manual import commands, fenced_blocks, python_files, text_of
+from tests.support.docs.manual import commands, fenced_blocks, text_of
 from tests.support.nodes.cluster import Cluster, with_key
 from tests.support.nodes.node_process import Launch, started
 from tests.support.sites.temporary_projects import Checkout
@@ -34,6 +34,20 @@ from tests.support.waiting import eventually
 
 GATE = "MIDDLEWARE.insert(0, 'shop.views.gate')"
 PAGE = "docs/django/extend.md"
+SHOP_TESTS = """
+from django.contrib.auth.models import User
+from django.test import TestCase
+
+from gossip import services
+
+
+class OrderTests(TestCase):
+    def test_only_an_open_shop_takes_orders(self):
+        self.client.force_login(User.objects.create_user("customer"))
+        self.assertEqual(self.client.post("/orders", {"item": "tea"}).status_code, 409)
+        services.set("shop/open", True)
+        self.assertEqual(self.client.post("/orders", {"item": "tea"}).status_code, 201)
+"""
 WRITE = {"key": "colour", "value": "blue"}
 
 everywhere = pytest.mark.parametrize(
@@ -446,13 +460,10 @@ def test_steps_in_extend_guide_work(tmp_path):
                     node.bring_up()
             for _ in range(text.count("$ ")):
                 _type(node, next(typed), running)
-        with connect(f"ws://localhost:{node.port}/door", proxy=None) as door:
-            assert door.recv(30) == '{"open": true}'
+        node.add({"shop/tests.py": SHOP_TESTS})
+        assert "Ran 1 test" in node.manage("test")
 
-        # The guide's last step refers to these settings in the reference.
-        examples = python_files("docs/reference/project.md", SETTINGS)
-        [permissions] = [code for code in examples if "NodeToken" in code]
-        node.add({SETTINGS: permissions})
+        # The guide's last step restarts the server with a token.
         node.stop()
         node.bring_up()
         with httpx2.Client(base_url=f"http://localhost:{node.port}", trust_env=False) as web:
@@ -469,9 +480,7 @@ def _type(node, command, running):
     elif words[-1] == "runserver":
         running.enter_context(node)
     elif words[0] == "python":
-        output = node.manage(*words[2:])
-        assert "warning" not in output.lower()
-        assert words[-1] != "test" or "Ran 1 test" in output
+        assert "warning" not in node.manage(*words[2:]).lower()
     else:
         assert command.shows(_curl(words[1:]))
 

@@ -13,14 +13,18 @@ import pytest
 
 from tests.support.child_process import ROOT, run_command
 from tests.support.clients.admin_browser import Browser
-from tests.support.docs.manual import commands, text_of
+from tests.support.docs.manual import text_of
 from tests.support.network.ports import free_port
 from tests.support.nodes.earlier_releases import checkout
 from tests.support.nodes.node_process import Launch, NodeProcess
 from tests.support.servers.hanging_postgres import hanging
 from tests.support.servers.postgres import postgres
 from tests.support.sites.shop_project import (
+    BACK_UP,
+    COPY,
+    EXPORT,
     GUIDE,
+    IMPORT,
     SAME_COOKIES,
     SEPARATE,
     SETTINGS,
@@ -33,7 +37,6 @@ from tests.support.waiting import eventually
 
 DROP_FILE = "docs/django/drop.py"
 DROP = text_of(DROP_FILE)
-BACK_UP, COPY, EXPORT, IMPORT = (each.text for each in commands(GUIDE))
 OWN_FILE = "DATABASES['default']['NAME'] = BASE_DIR / 'mine.db'"
 IGNORED_ALIAS = "DATABASES['gossip'] = DATABASES['default'] | {'NAME': BASE_DIR / 'other.db'}"
 on_postgres = pytest.mark.parametrize(

@@ -57,8 +57,8 @@ def _servers(cells: Cells) -> list[str]:
         table(("Measurement", *throughput.SERVERS.values()), rows),
         (
             "By default, API requests skip Django's middleware. [Some Django"
-            " settings](reference/project.md) send them through the middleware, which slows reads"
-            f" with `rungossip` to {cell('long_path_reads')}.\n"
+            " settings](django/extend.md#middleware-and-performance) send them through the"
+            f" middleware, which slows reads with `rungossip` to {cell('long_path_reads')}.\n"
         ),
         _methods("throughput"),
     ]

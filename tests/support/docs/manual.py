@@ -5,6 +5,7 @@ Nothing here depends on the wording of a sentence, and no test may either.
 
 import re
 from pathlib import Path
+from textwrap import dedent
 from typing import NamedTuple
 
 from tests.support.child_process import ROOT
@@ -80,6 +81,12 @@ def named_python_files(text: str) -> list[tuple[str, str]]:
     """Return the file name and the code of each block that starts with a comment like `# a.py`."""
     found = (re.fullmatch(r"(?s)# (\S+\.py)\n(.*)", code) for code in code_blocks(text, "python"))
     return [(match[1], match[2]) for match in found if match]
+
+
+def docstring_examples(documented: object) -> list[str]:
+    """Return the indented blocks that follow `::` in this object's docstring."""
+    blocks = re.findall(r"::\n\n(( +).*\n(?:\2.*\n|\n)*)", documented.__doc__)
+    return [dedent(block).rstrip() + "\n" for block, _ in blocks]
 
 
 def printed_lines(program: str) -> list[str]:

@@ -20,8 +20,9 @@ from gossip.core.events import (
     WriteRequested,
 )
 from gossip.core.replica.sync_status import SyncStatus
+from gossip.runtime import registry
 from gossip.runtime.engine import Engine, Loaded
-from gossip.runtime.interfaces import EpochOver
+from gossip.runtime.interfaces import DatabaseLost, EpochOver
 from gossip.runtime.registry import running
 from tests.gossip.runtime.engine_with_fakes import PEER, SLICES, MemoryPast, World
 from tests.support.fakes.runtime_fakes import (
@@ -228,6 +229,16 @@ async def test_engine_stops_without_leaving_cluster_if_another_process_takes_ove
     assert world.journal.closed
     assert running() is None
     write.cancel()
+
+
+async def test_loss_of_database_is_still_reported_after_engine_is_unregistered(monkeypatch) -> None:
+    monkeypatch.setattr(registry._lookup, "given_up", "")
+    world = World()
+    await world.start()
+    world.journal.fail(DatabaseLost("other"))
+    await until(lambda: running() is None)
+    assert "the node other has taken this node's database" in registry.why_given_up()
+    await world.engine.finish()
 
 
 async def test_takeover_during_shutdown_skips_leaving_cluster() -> None:

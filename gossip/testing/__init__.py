@@ -21,6 +21,8 @@ The automatic isolation has these limits:
 - The server of a `ChannelsLiveServerTestCase` has its own in-memory node. It doesn't see the test's
   writes, and it keeps its own writes until the test class ends.
 - With a custom runner script, writes from pages that Playwright drives persist into the next test.
+- A session-scoped pytest fixture that writes keys needs `autouse=True`. Otherwise, pytest may run
+  it inside an `override_entries` block, and its keys disappear when that block ends.
 - Under gevent, tests can read keys but can't write them.
 """
 

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -23,7 +24,7 @@ from gossip import checks, services
 from gossip.signals import entry_changed
 from gossip.testing import memory_node
 from tests.support.clients.raw_sockets import listens
-from tests.support.docs.manual import python_files
+from tests.support.docs.manual import docstring_examples, python_files
 from tests.support.network.ports import free_port
 from tests.support.sites.temporary_projects import Project
 from tests.support.waiting import eventually
@@ -102,14 +103,14 @@ def test_value_keeps_its_type_whatever_the_default(config, key):
         assert repr(getattr(config, key)) == repr(value)
 
 
-def test_manual_script_converts_old_values_without_storing_defaults(config, monkeypatch):
+def test_documented_script_converts_old_values_without_storing_defaults(config, monkeypatch):
     old = {"OPEN": False, "WHOLE": 2.0, "PRICE": Decimal("2.50"), "NOTE": None, "LARGE": None}
     for key, value in old.items():
         services.set(f"constance/{key}", codecs.dumps(value))
     before = repr(utils.get_values())
     assert (False, Decimal("2.50")) == (config.OPEN, config.PRICE)
     monkeypatch.setattr("constance.config", config)
-    (script,) = python_files("docs/django/constance.md", "convert_settings.py")
+    (script,) = docstring_examples(import_module("gossip.constance"))
     for _ in range(2):
         exec(script, {})
         stored = {it.key.removeprefix("constance/"): it.data for it in services.entries()}

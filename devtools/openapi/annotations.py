@@ -114,9 +114,10 @@ _STALE: Final = _header(
     (
         "Why the response may be stale or incomplete. Sent only while the node knows of a"
         " reason, and together with `Cache-Control: no-store`. For `minority`, a node doesn't"
-        " count a member that a new node has replaced at the same address. In a large cluster,"
-        " it also reports `minority` when at least 12 members are suspected and only a few"
-        " peers still respond"
+        " count a member that a new node has replaced at the same address. While it can reach"
+        " some peers, it doesn't count members that have been lost for ten minutes either. In a"
+        " large cluster, it also reports `minority` when at least 12 members are suspected and"
+        " only a few peers still respond"
     ),
     enum=events.STALE_WORDS,
     response=[200, 201, 202, 304, 404, 409, 412, 503, 504],

@@ -65,7 +65,19 @@ _OF_ALL: Final = {
             help_text="Why the node's data may be stale, as in the `Gossip-Stale` header"
         ),
     ),
-    "end": _event("End", reason=ChoiceField(END_REASONS), message=CharField()),
+    "end": _event(
+        "End",
+        reason=ChoiceField(
+            END_REASONS,
+            help_text=(
+                "With `stopping`, the node is shutting down. With `slow`, your client didn't read"
+                " the events quickly enough. With `lost`, the web process has lost its connection"
+                " to the node's worker. With `refused`, the node can't accept the stream at the"
+                " moment, or your token was removed or changed. With `over`, a query's time is up"
+            ),
+        ),
+        message=CharField(),
+    ),
 }
 _PEER: Final = _event(
     "Peer", nodeId=CharField(), detail=CharField(), tags=DictField(child=CharField())

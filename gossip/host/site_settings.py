@@ -3,6 +3,12 @@
 The `GOSSIP` dictionary in the site's settings overrides environment variables. For `HOST` and
 `PORT`, the address of a `runserver` or `daphne` command overrides both.
 `docs/reference/settings.md` describes each setting.
+
+The app adds a database called `gossip`, a database router and a template tag library to the site.
+With django-dbbackup, name the database when you restore it: `dbrestore --database default`. With
+django-tenants, tests can't use the `gossip` database, so don't set `databases = "__all__"` on a
+test case. If the site has its own `templatetags/gossip.py`, rename that file, because
+`{% load gossip %}` may load the app's library instead.
 """
 
 import os

@@ -52,7 +52,8 @@ _IMPORT_NOTES: Final = """\
 Input: A file must be JSON, encoded as UTF-8 or UTF-16. The temporary
 directory (TMPDIR) needs free space of twice the file's size. Don't import a
 response of /gossip/data/KEY, because each field of an object value would
-become a separate key.
+become a separate key. Convert YAML, TOML, CSV, .env files and etcd listings to
+a JSON object first. Expiry times are kept if the source has them.
 
 Merges: If a merge would delete keys, the command lists them on standard
 error, and fails unless you pass --delete. To import an edited export, use

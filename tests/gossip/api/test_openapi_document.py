@@ -103,9 +103,13 @@ async def test_openapi_document_names_every_prometheus_label(
         ("limits", "Maximum key and value sizes", f"{MAX_BODY // 2**10} KiB"),
         ("limits", "Watchers, listeners and messages", f"{MAX_QUEUED_BYTES // 2**20} MiB"),
         ("limits", "Watchers, listeners and messages", f"{WATCHERS:,}"),
-        ("http", "Resume after a disconnection", f"{BUFFER_BYTES // 2**20} MiB"),
         ("http", "Watch for changes", f"{HEARTBEAT:.0f}"),
     ],
 )
 def test_limits_in_manual_match_constants_in_code(page: str, heading: str, number: str) -> None:
     assert number in numbers(section(f"docs/reference/{page}.md", heading))
+
+
+def test_documented_size_of_resume_buffer_matches_constant_in_code() -> None:
+    description = document()["paths"]["/gossip/events"]["get"]["description"]
+    assert f"{BUFFER_BYTES // 2**20} MiB" in numbers(description)

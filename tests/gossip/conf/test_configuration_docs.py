@@ -9,6 +9,7 @@ import pytest
 from gossip.conf import load, load_given, redis_url
 from gossip.conf.variables import differing, engine_digests
 from tests.support.child_process import ROOT
+from tests.support.docs.manual import code_blocks
 
 MANUAL = (ROOT / "docs" / "reference" / "settings.md").read_text()
 EXAMPLE = (ROOT / ".env.example").read_text()
@@ -29,7 +30,14 @@ def test_manual_lists_every_redis_url_option() -> None:
 def test_documented_gossip_dictionary_loads_without_warnings() -> None:
     (source,) = re.findall(r"^GOSSIP = (\{.*?^\})", MANUAL, re.MULTILINE | re.DOTALL)
     node = load_given(ast.literal_eval(source), {}, Path("/site"))
-    assert node.data_dir == Path("/site/gossip-data")
+    assert node.data_dir == Path("/var/lib/shop-node")
+    assert node.warnings == ()
+
+
+def test_documented_timing_example_loads_without_warnings() -> None:
+    [example] = code_blocks(MANUAL, "ini")
+    node = load(dict(re.findall(r"(\w+)='(.*)'", example)), Path("/"))
+    assert node.probe_interval < load({}, Path("/")).probe_interval
     assert node.warnings == ()
 
 

@@ -45,11 +45,13 @@ def test_documented_commands_print_documented_output(cluster: Cluster, tmp_path:
 
 
 @pytest.mark.parametrize("page", PAGES)
-def test_python_example_prints_documented_output(cluster: Cluster, page: str) -> None:
-    [program] = code_blocks(text_of(page), "python", "from ")
+def test_python_examples_print_documented_output(cluster: Cluster, page: str) -> None:
+    programs = code_blocks(text_of(page), "python", "from ")
+    assert programs
     with Client(url(cluster.nodes[1])) as client:
         try:
-            run_python_example(program, {"GOSSIP_URL": url(cluster.nodes[1])})
+            for program in programs:
+                run_python_example(program, {"GOSSIP_URL": url(cluster.nodes[1])})
         finally:
             client.untag("shop")
 

@@ -1,4 +1,4 @@
-"""Runs the requests of docs/reference/http.md and the code of docs/reference/guarantees.md."""
+"""Runs the examples of the HTTP reference, the OpenAPI document and the page of guarantees."""
 
 import json
 import re
@@ -7,15 +7,17 @@ from typing import Any
 import httpx2
 import pytest
 
+from devtools.openapi.descriptions import OPERATION_DESCRIPTIONS
 from gossip.api.urls import VIEWS
 from gossip.services import ChangeKind
 from tests.support.child_process import BackgroundProcess, clean_environment, run_python
-from tests.support.docs.manual import Command, code_blocks, commands, text_of
+from tests.support.docs.manual import Command, code_blocks, commands_in, text_of
 from tests.support.docs.manual_shell import CheckoutShell
 from tests.support.system import program
 from tests.support.waiting import eventually
 
 PAGE = "docs/reference/http.md"
+EXAMPLES = commands_in("\n".join([text_of(PAGE), *OPERATION_DESCRIPTIONS.values()]))
 FIRST_ID, SECOND_ID = "0xbc5f5565…", "0x0f00c39a…"
 """The IDs of the two nodes in the examples."""
 SPECIFIED_ROUTES = [
@@ -146,16 +148,16 @@ class Reader:
 def test_http_examples_return_documented_responses(manual_shell: CheckoutShell) -> None:
     program("curl")
     reader = Reader(manual_shell)
-    for command in commands(PAGE):
+    for command in EXAMPLES:
         reader.run(command)
     reader.check_streams()
 
 
 @pytest.mark.parametrize("route", SPECIFIED_ROUTES)
-def test_http_reference_has_example_for_every_method_of_specified_route(route: str) -> None:
+def test_every_method_of_specified_route_has_example(route: str) -> None:
     url = re.compile(rf"localhost:300\d/{re.sub(r'<.+>', r'[^ ?]+', route)}(?=[?' ]|$)")
     shown = set()
-    for command in commands(PAGE):
+    for command in EXAMPLES:
         if url.search(command.text) and command.shown:
             explicit = re.search(r"-X (\w+)", command.text)
             shown.add(explicit[1] if explicit else "POST" if " -d " in command.text else "GET")

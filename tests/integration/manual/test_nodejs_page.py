@@ -17,6 +17,7 @@ from tests.support.waiting import eventually
 pytestmark = pytest.mark.full
 
 PAGE = text_of("docs/clients/nodejs.md")
+CLIENT = text_of("docs/clients/client.ts")
 TOKEN = "a-token-that-nobody-guesses"
 MISTAKES = """
 // @ts-expect-error: a delete has no value
@@ -99,8 +100,8 @@ def test_generated_typescript_client_compiles_without_casts_and_runs(tmp_path: P
     ) as node:
         url = f"http://127.0.0.1:{node.port}"
         node.client.set("prices/tea", 3)
-        generate, compile_client = re.findall(r"^npx (.*)$", PAGE, re.MULTILINE)
+        generate, compile_client = re.findall(r"\bnpx (.*)", PAGE + CLIENT)
         run(tmp_path, "npx", *generate.replace("http://localhost:3001", url).split())
-        (tmp_path / "client.ts").write_text(code("ts", url) + MISTAKES)
+        (tmp_path / "client.ts").write_text(CLIENT.replace("http://localhost:3001", url) + MISTAKES)
         run(tmp_path, "npx", *compile_client.split())
         assert run(tmp_path, "node", "client.js") == "3 [ 'pricing' ] 1\n"

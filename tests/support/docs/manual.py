@@ -98,14 +98,19 @@ def printed_lines(program: str) -> list[str]:
 
 def commands(*pages: str) -> list[Command]:
     """All commands in the console blocks of these pages, in their order."""
-    return _commands_in("".join(code_blocks(text_of(*pages), "console")))
+    return commands_in(text_of(*pages))
+
+
+def commands_in(markdown: str) -> list[Command]:
+    """All commands in the console blocks of this text, in their order."""
+    return _typed("".join(code_blocks(markdown, "console")))
 
 
 def console_blocks(page: str, heading: str) -> list[list[Command]]:
     """Return the commands of each console block under this heading."""
-    return [_commands_in(block) for block in code_blocks(section(page, heading), "console")]
+    return [_typed(block) for block in code_blocks(section(page, heading), "console")]
 
 
-def _commands_in(transcript: str) -> list[Command]:
+def _typed(transcript: str) -> list[Command]:
     typed = re.split(r"^\$ ", transcript.replace("\\\n", ""), flags=re.MULTILINE)[1:]
     return [Command(*each.strip().partition("\n")[::2]) for each in typed]

@@ -10,6 +10,10 @@ at `LegacyNodes` in `membership`.
     holdings     decides which keys a legacy node may receive when the data is too large for it
     names        creates placeholder IDs for legacy nodes that don't have an ID yet
 
+If you know the TypeScript code, its `GossipService` corresponds to `gossip.core.node` and
+`gossip.services`, its `GossipController` to `gossip.api.views`, and its `GossipModule` to
+`gossip.apps`. Its `GossipMessage` is `Envelope` in `gossip.core.wire.messages`.
+
 A native node sends these frames to a legacy node:
 
     when the legacy node joins   a `join`, a list of the members, and all the data

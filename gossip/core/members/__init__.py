@@ -5,10 +5,25 @@ Start with `member_table`, which explains how the nodes agree on the list of mem
 These terms are used throughout the package:
 
 - A *record* is the signed description that a node publishes about itself.
-- A *verdict* is the gossiped state of a member: alive, suspected, dead or forgotten.
+- A *verdict* is the gossiped state of a member: alive, suspected, dead or forgotten. Users see dead
+  members as lost.
 - A *row* is an entry in the member table. It combines a record with a verdict.
 - An *incarnation* is a number that a node increases each time it publishes its record.
 - A *link* is a connection to another node, and to *dial* is to open one.
+- A *gateway* is a connected member that may be the only route to another part of the network.
+- *Hearsay* is information about a member that came from another node.
+- *Self-doubt* is a score that rises when a node is slow itself, and makes the node wait longer
+  before it suspects others.
+
+A member's failure passes through these modules:
+
+1. If a connection breaks, `reconnect` tries to open it again. If a member goes silent,
+   `failure_detector` pings it, first directly and then through other members.
+2. `member_table` records that the member is suspected, and this verdict replicates like a write.
+3. If the suspected member is alive, it receives the suspicion too. Its `own_record` then announces
+   to the cluster that it is still running.
+4. If no such announcement arrives, `timeouts` marks the member as lost. `overlay` keeps trying to
+   reconnect.
 
 The member table:
 

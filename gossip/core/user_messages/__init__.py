@@ -14,6 +14,10 @@ empty frame that repeats the last sequence number.
     router      chooses the links for each frame, and applies backpressure
     deadlines   calculates when the sender of a query stops waiting for replies
 
+Before a message arrives here, `gossip.services.messages` validates it, and
+`gossip.runtime.message_queue` makes the sender wait while the connections are congested. On the
+receiving node, `gossip.runtime.streams.listeners` delivers the message to its listeners.
+
 Start reading at `UserMessages` in `outbound`.
 """
 

@@ -12,7 +12,7 @@ from tests.support.system import program
 pytestmark = pytest.mark.full
 
 ROOT = Path(__file__).parents[3]
-TOPICS = ("recipes", "simulator", "testing", "walkthroughs", "writing")
+TOPICS = ("recipes", "simulator", "testing", "writing")
 GUIDES = ("ARCHITECTURE.md", "CONTRIBUTING.md", *(f"docs/internals/{name}.md" for name in TOPICS))
 
 
@@ -26,5 +26,5 @@ def test_contributing_names_only_existing_python_files() -> None:
     packages = ("gossip", "gossipnode", "devtools", "tests")
     paths = [path.as_posix() for package in packages for path in (ROOT / package).rglob("*.py")]
     assert named
-    # The walkthroughs leave out the start of each path.
+    # ARCHITECTURE.md leaves out the start of some paths.
     assert [name for name in named if not any(path.endswith(f"/{name}") for path in paths)] == []

@@ -52,7 +52,9 @@ class NewProject:
 
 
 def test_readme_example_writes_and_reads_key(tmp_path: Path) -> None:
-    NewProject(tmp_path, "README.md").type_into_the_shell()
+    project = NewProject(tmp_path, "README.md")
+    append_to_files(tmp_path / "shop", {"settings.py": 'INSTALLED_APPS += ["gossip"]\n'})
+    project.type_into_the_shell()
 
 
 @pytest.mark.full

@@ -13,13 +13,7 @@ from tests.support.child_process import ROOT, run_command
 from tests.support.clients.admin_browser import NAME, PASSWORD, Browser
 from tests.support.clients.node_client import Client
 from tests.support.clients.terminal import OnTerminal
-from tests.support.docs.manual import (
-    Command,
-    code_blocks,
-    console_blocks,
-    named_python_files,
-    text_of,
-)
+from tests.support.docs.manual import Command, code_blocks, console_blocks, text_of
 from tests.support.docs.manual_shell import ManualShell
 from tests.support.network.network_namespace import (
     Machine,
@@ -202,11 +196,11 @@ def worker_info(client):
 
 
 def use_in_django_site(computer):
-    """Follow the section for a Django site in Daphne's terminal, with whatever it has exported."""
+    """Follow the example for a Django site in Daphne's terminal, with whatever it has exported."""
     terminal, site, readme = computer.terminals[1], computer.home / "shop", text_of("README.md")
     # The terminal's `PYTHONPATH` replaces `pip install`, which needs a package index.
     terminal.type([Command("cd ~ && django-admin startproject shop && cd shop")])
-    append_to_files(site / "shop", dict(named_python_files(readme)))
+    append_to_files(site / "shop", {"settings.py": 'INSTALLED_APPS += ["gossip"]\n'})
     [session] = code_blocks(readme, "pycon")
     (site / "session.txt").write_text(session)
     check = "import doctest; print(doctest.testfile('session.txt', module_relative=False))"

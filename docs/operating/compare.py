@@ -1,6 +1,9 @@
 """Checks that every write and delete on each of two nodes has reached the other node.
 
 The arguments are the URLs of the two nodes. See docs/operating/maintenance.md.
+
+The script holds the data of both nodes in memory. If a node is unreachable, rejects the token or
+hasn't finished downloading the data, the script prints the reason, and exits with code 1.
 """
 
 # ruff: noqa: T201  # This program prints its results.

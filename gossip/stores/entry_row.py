@@ -1,6 +1,6 @@
 """Defines the row in which an entry is stored. All SQL for whole rows is derived from `COLUMNS`.
 
-To add a column, follow "Add a field to an entry" in `docs/internals/recipes.md`.
+To add a column, follow the steps in the docstring of `gossip.stores`.
 """
 
 import sqlite3

@@ -26,6 +26,11 @@ anomaly is a known limit, which is described next to the check that tolerates it
 can lose a write or bring back a deleted key are also in `docs/reference/guarantees.md`. A node may
 forget a delete that it has stored only if its disk is lost, damaged or restored from a backup, or
 if it evicts the hash of the tombstone.
+
+To tolerate another anomaly, also add a case to `tests/simulation/test_consistency_checker.py`. To
+add a kind of fault, add it to `FaultKind` in `gossip.sim.history`, and use it in
+`tests/simulation/troubles.py`. The time limits for recovering from a fault are explained in
+`agreement`, and for members in `Deadlines` in `tests/simulation/member_judge.py`.
 """
 
 from gossip.sim.history import ClientHistory

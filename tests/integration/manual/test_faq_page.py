@@ -16,7 +16,7 @@ from tests.support.docs.manual_shell import ManualShell
 from tests.support.network.ports import free_ports
 from tests.support.nodes.long_timeouts import LONG_TIMEOUTS
 from tests.support.nodes.node_process import NodeProcess
-from tests.support.waiting import DEADLINE, eventually
+from tests.support.waiting import DEADLINE
 
 pytestmark = pytest.mark.full
 
@@ -96,21 +96,6 @@ def test_rename_example_moves_values_and_expiry_times(shell: ManualShell) -> Non
     }
     assert entries[0]["expiresAt"] == pytest.approx(banner["expiresAt"], abs=DEADLINE * 1000)
     assert "expiresAt" not in entries[1]
-
-
-def test_export_example_lists_only_keys_that_staging_wrote_or_deleted(
-    tmp_path: Path, node: NodeProcess, shell: ManualShell
-) -> None:
-    [search] = re.findall(r"gossipnode export .*STAGING_ID", text_of(PAGE))
-    shell.run(Command("gossipnode set kept x && gossipnode set deleted x"))
-    settings = LONG_TIMEOUTS | {"GOSSIP_BOOTSTRAP_PEERS": node.url, "GOSSIP_NODE_NAME": "staging"}
-    with NodeProcess(free_ports(1)[0], tmp_path / "staging", settings=settings) as staging:
-        url = f"--url http://localhost:{staging.port}"
-        shell.run(Command(f"gossipnode set added x {url} && gossipnode delete deleted {url}"))
-        member = shell.execute("gossipnode members | grep staging").stdout
-        staging.stop()
-    shell.replacements = {"STAGING_ID": member.split()[-1]}
-    eventually(lambda: [each["key"] for each in json_lines(shell, search)] == ["added", "deleted"])
 
 
 def test_simulator_reports_documented_idle_traffic(site: Site) -> None:

@@ -41,7 +41,7 @@ from gossip.admin.entry_table import prepare_table
 from gossip.admin.entry_value import for_editing
 from gossip.admin.hints import explain
 from gossip.admin.live import GossipAdmin, member_names, warn_about_health
-from gossip.core.errors import GossipError, WriteUnanswered
+from gossip.core.errors import GossipError, Unsure, WriteUnanswered
 from gossip.core.replica.entries import Entry
 from gossip.dashboard.rows import moment, preview, short_id
 from gossip.models import EntryRow
@@ -64,14 +64,6 @@ class _Unchanged(Exception):
 
 class _Rejected(Exception):
     """Raised by `save_model()` with an error and the form's data, to show the form again."""
-
-
-class _Unreadable(services.Unavailable):
-    """The node's database doesn't have a usable row for a key. `reason` selects the hint."""
-
-    def __init__(self, reason: str, message: str) -> None:
-        super().__init__(message)
-        self.reason = reason
 
 
 class EntryAdmin(GossipAdmin):
@@ -165,10 +157,10 @@ class EntryAdmin(GossipAdmin):
             raise PermissionDenied
         prepare_table()
         if _is_damaged(literal(object_id)):
-            raise _Unreadable("damaged", f"the stored entry of {object_id!r} is damaged")
+            raise Unsure("damaged", f"the stored entry of {object_id!r} is damaged")
         row = super().get_object(request, literal(object_id), from_field)
         if row is None and not has_caught_up():
-            raise _Unreadable("behind", NOT_CAUGHT_UP)
+            raise Unsure("behind", NOT_CAUGHT_UP)
         if row is not None:
             row.key, row.value = alias(row.key), row.value and in_text(row.value)
         return row

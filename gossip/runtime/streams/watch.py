@@ -14,7 +14,7 @@ from typing import Any, Final, Protocol, Self
 import msgspec
 
 from gossip.core.effects import NoticeKind
-from gossip.core.errors import GossipError
+from gossip.core.errors import ErrorWithReason, GossipError
 from gossip.core.replica.entries import Entry
 
 MAX_QUEUED_BYTES: Final = 4 * 1_048_576
@@ -112,7 +112,7 @@ class WatchRefused(GossipError):
     """The node already has too many watchers or listeners, or is shutting down."""
 
 
-class WatchEnded(GossipError):
+class WatchEnded(ErrorWithReason):
     """A watch or listener has ended, so you may have missed changes or messages.
 
     In the Python API, the `reason` attribute is one of the following:
@@ -125,10 +125,6 @@ class WatchEnded(GossipError):
     For the last two reasons, a loop ends normally, and only `Subscription.batch` raises the
     exception.
     """
-
-    def __init__(self, reason: str, detail: str) -> None:
-        super().__init__(detail)
-        self.reason = reason
 
 
 class SubscriptionItem(Protocol):

@@ -4,18 +4,11 @@ PostgreSQL rejects U+0000, which keys and names may contain. So on PostgreSQL on
 as U+0001 U+0001, and U+0001 as U+0001 U+0002. This is reversible and keeps the sort order.
 """
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from django.core.checks import CheckMessage
 from django.db import models
 from django.db.backends.base.base import BaseDatabaseWrapper
-
-if TYPE_CHECKING:
-    # `TextField` is generic only for the type checker. Use `Any`, because some columns are
-    # nullable.
-    _TextField = models.TextField[Any, Any]
-else:
-    _TextField = models.TextField
 
 
 def refuses_nul(connection: BaseDatabaseWrapper) -> bool:
@@ -37,7 +30,7 @@ def unescaped(text: str) -> str:
     return text
 
 
-class AnyText(_TextField):
+class AnyText(models.TextField):
     """A text field that accepts NUL characters, even on PostgreSQL.
 
     Use only exact and range lookups, because pattern lookups would match the escaped text.

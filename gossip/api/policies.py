@@ -16,12 +16,13 @@ from django.conf import settings
 from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest
 from rest_framework.exceptions import APIException, AuthenticationFailed
+from rest_framework.renderers import JSONRenderer
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.settings import api_settings
 from rest_framework.views import APIView
 
-from gossip.api.responses import FirstRenderer, JSONRenderer
+from gossip.api.responses import FirstRenderer
 
 _POLICIES: Final = (
     "DEFAULT_AUTHENTICATION_CLASSES",

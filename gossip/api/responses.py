@@ -1,10 +1,10 @@
-"""Builds responses: whole JSON bodies, chunked streams, and the renderer for DRF."""
+"""Builds responses: whole JSON bodies, chunked streams, and content negotiation for DRF."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from itertools import chain, repeat
-from typing import Any, Self
+from typing import Any
 from urllib.parse import urlsplit
 
 import msgspec
@@ -34,7 +34,7 @@ Each client that stops reading keeps a few such pieces in memory.
 _encode = msgspec.json.Encoder().encode
 
 
-class Prefetched[T]:
+class Prefetched[T](AsyncIterator[T]):
     """An async iterator whose first item was fetched before the response started.
 
     If fetching that item fails, the view can still respond with an error status.
@@ -43,9 +43,6 @@ class Prefetched[T]:
     def __init__(self, first: T, rest: AsyncIterator[T]) -> None:
         self._first: T | None = first
         self._rest = rest
-
-    def __aiter__(self) -> Self:
-        return self
 
     async def __anext__(self) -> T:
         if self._first is None:
@@ -190,22 +187,6 @@ async def _chunks(steps: AsyncIterator[Iterable[bytes]]) -> AsyncIterator[bytes]
             # Let other tasks run. Sending to a fast client may never suspend this task.
             await asyncio.sleep(0)
     yield rest
-
-
-class JSONRenderer(BaseRenderer):
-    """A JSON renderer that, unlike DRF's, ignores the settings and supports `msgspec.Raw`."""
-
-    media_type = CONTENT_TYPE
-    format = "json"
-    charset = None
-
-    def render(
-        self,
-        data: Any,
-        accepted_media_type: str | None = None,  # noqa: ARG002  (DRF's signature)
-        renderer_context: Mapping[str, Any] | None = None,  # noqa: ARG002
-    ) -> bytes:
-        return msgspec.json.encode(data)
 
 
 class FirstRenderer(DefaultContentNegotiation):

@@ -5,7 +5,7 @@ import errno
 import logging
 import os
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, closing, suppress
 from functools import partial
 from hmac import compare_digest
 from http import HTTPStatus
@@ -337,22 +337,16 @@ class RpcServer:
     async def _changes(
         self, interest: ChangeFilter, after: str | None
     ) -> AsyncGenerator[protocol.WatchStarted | list[Change]]:
-        watch = await self._node.watch(interest, after, asyncio.get_running_loop())
-        try:
+        with closing(await self._node.watch(interest, after, asyncio.get_running_loop())) as watch:
             yield protocol.WatchStarted(watch.start, watch.resumed)
             while True:
                 yield await watch.batch()
-        finally:
-            watch.close()
 
     async def _messages(self, topics: Topics) -> AsyncGenerator[list[Message | Gap]]:
-        listener = await self._node.listen(topics, asyncio.get_running_loop())
-        try:
+        with closing(await self._node.listen(topics, asyncio.get_running_loop())) as listener:
             yield []
             while True:
                 yield await listener.batch()
-        finally:
-            listener.close()
 
     # Peers
 

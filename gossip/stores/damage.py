@@ -87,7 +87,8 @@ def note_dropped(alias: str, keys: Iterable[str]) -> None:
 def damaged_keys(alias: str) -> QuerySet[DamagedRow, str]:
     """Return the sorted keys whose row was quarantined and hasn't been replaced since."""
     rows = DamagedRow.objects.using(alias).filter(~_has_row(), repaired=False, key__isnull=False)
-    return rows.order_by("key").values_list("key", flat=True).distinct()
+    # The type checker doesn't know that the filter excludes NULL.
+    return rows.order_by("key").values_list("key", flat=True).distinct()  # type: ignore[return-value]
 
 
 def repair_index(alias: str) -> None:

@@ -20,8 +20,6 @@ def is_loopback_address(text: str) -> bool:
     Returns False for anything that isn't an IP address.
     """
     try:
-        address = ipaddress.ip_address(text)
+        return ipaddress.ip_address(text).is_loopback
     except ValueError:
         return False
-    mapped = address.ipv4_mapped if isinstance(address, ipaddress.IPv6Address) else None
-    return (mapped or address).is_loopback

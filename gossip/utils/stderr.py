@@ -44,11 +44,8 @@ def without_waiting() -> Iterator[None]:
 
     On a busy machine waiting is slow, because the calling thread gives up the CPU for each line.
     """
-    token = _waits.set(False)
-    try:
+    with _waits.set(False):
         yield
-    finally:
-        _waits.reset(token)
 
 
 class Stderr(TextIOBase):

@@ -8,6 +8,7 @@ from django.db import connections
 from django.db.transaction import non_atomic_requests
 from django.http import HttpRequest, HttpResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
+from rest_framework.renderers import JSONRenderer
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
@@ -15,7 +16,7 @@ from gossip import services
 from gossip.api import options, parsers
 from gossip.api.access_rules import AccessLevel
 from gossip.api.exceptions import EXPECTED, exception_handler
-from gossip.api.responses import STALE, FirstRenderer, JSONRenderer, empty
+from gossip.api.responses import STALE, FirstRenderer, empty
 from gossip.services.cluster import mark
 
 type Handler = Callable[..., Awaitable[HttpResponseBase]]

@@ -165,12 +165,6 @@ class EntryAdmin(GossipAdmin):
             row.key, row.value = alias(row.key), row.value and in_text(row.value)
         return row
 
-    def get_search_results(
-        self, _request: HttpRequest, queryset: QuerySet[EntryRow], _search_term: str
-    ) -> tuple[QuerySet[EntryRow], bool]:
-        """Leave the search to `EntryList`, because Django's search would read the whole table."""
-        return queryset, False
-
     @admin.display(description="key", ordering="key")
     def shown_key(self, row: EntryRow) -> str:
         """Return the key, truncated to `LISTED_KEY_LENGTH` characters."""

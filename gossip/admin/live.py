@@ -9,6 +9,7 @@ from typing import Any, Final
 from django.conf import settings
 from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
+from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.template.response import TemplateResponse
 from django.urls import NoReverseMatch, URLPattern, reverse
@@ -110,6 +111,15 @@ class GossipAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generic at
         for url in urls:
             url.callback = self._with_warning(url.callback)
         return urls
+
+    def get_search_results(
+        self, _request: HttpRequest, queryset: QuerySet[Any], _search_term: str
+    ) -> tuple[QuerySet[Any], bool]:
+        """Return the queryset unchanged, because each list does its own search.
+
+        Django's search would read the whole table of entries, and the other lists have no table.
+        """
+        return queryset, False
 
     def _with_warning(self, view: Callable[..., Any]) -> Callable[..., Any]:
         @wraps(view)

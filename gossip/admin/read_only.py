@@ -165,12 +165,6 @@ class MemoryListAdmin(ReadOnlyAdmin):
         rows: QuerySet[Any] = self.model.objects.alias(**dict.fromkeys(self.sort_keys, Value(0)))
         return rows.none()
 
-    def get_search_results(
-        self, _request: HttpRequest, queryset: QuerySet[Any], _search_term: str
-    ) -> tuple[QuerySet[Any], bool]:
-        """Return the queryset unchanged, because `get_paginator()` does the search."""
-        return queryset, False
-
     def get_paginator(
         self, request: HttpRequest, queryset: Any, per_page: int, *arguments: Any, **options: Any
     ) -> Paginator[Any]:

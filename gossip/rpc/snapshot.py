@@ -5,8 +5,7 @@ shown in web pages and metrics, so `parse` accepts only values that are safe to 
 """
 
 import json
-from collections import Counter
-from typing import Any, Final, get_origin
+from typing import Any, Final
 
 import msgspec
 
@@ -15,6 +14,7 @@ from gossip.core.members.member import Status
 from gossip.core.members.record import PeerRecord
 from gossip.core.stats import MemberView, Overview
 from gossip.core.wire.addresses import api_url, gossip_url
+from gossip.rpc.protocol import decode_counter
 from gossip.runtime.instruments import Distribution, Vitals
 from gossip.runtime.interfaces import NodeInterface
 from gossip.runtime.timers import instant
@@ -100,7 +100,7 @@ def parse(plain: object) -> ClusterSnapshot:
             f"The cluster snapshot in Redis wasn't written by gossipnode {__version__}, so it is"
             " ignored. Run the same version in all processes of this node."
         )
-    snapshot = msgspec.convert(plain, ClusterSnapshot, dec_hook=_counter)
+    snapshot = msgspec.convert(plain, ClusterSnapshot, dec_hook=decode_counter)
     if not (
         len(snapshot.members) <= _LIMITS.members
         and _has_valid_numbers(plain)
@@ -116,12 +116,6 @@ def parse(plain: object) -> ClusterSnapshot:
             " other program writes to the keys under GOSSIP_REDIS_PREFIX."
         )
     return snapshot
-
-
-def _counter(kind: type, value: object) -> Counter[str]:
-    if Counter not in {kind, get_origin(kind)}:
-        raise NotImplementedError(kind)
-    return Counter(msgspec.convert(value, dict[str, int]))
 
 
 def _has_valid_numbers(plain: object) -> bool:

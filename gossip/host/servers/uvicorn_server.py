@@ -16,6 +16,7 @@ import uvicorn
 from uvicorn.protocols.utils import ClientDisconnected
 
 from gossip.conf import NodeSettings
+from gossip.conf.parsers import in_header
 from gossip.core.errors import ConfigurationError
 from gossip.host.election import presence
 from gossip.host.process import BACKLOG, MAX_SOCKETS, accepted_sockets
@@ -65,7 +66,8 @@ async def serve(application: Application, settings: NodeSettings) -> AsyncIterat
     tls = server_tls(certificate, settings.tls_key_file) if certificate else None
     server = _Server(_config(application, settings, tls))
     listening = _listen(settings)
-    address = _in_url(*listening.getsockname()[:2])
+    host, port = listening.getsockname()[:2]
+    address = f"{in_header(host)}:{port}"
     serving = asyncio.create_task(server.serve([listening]))
     serving.add_done_callback(report_failure)
     following = Tasks()
@@ -226,7 +228,7 @@ def _listen(settings: NodeSettings) -> socket.socket:
         reason = os.strerror(number) if number > 0 else str(error)
         wrong = f"PORT={port}" if number in (errno.EADDRINUSE, errno.EACCES) else f"HOST={host}"
         remedy = _listen_advice(number, settings)
-        line = f"{wrong}: cannot listen on {_in_url(host, port)}: {reason}. {remedy}"
+        line = f"{wrong}: cannot listen on {in_header(host)}:{port}: {reason}. {remedy}"
         raise ConfigurationError(line) from error
     return listening
 
@@ -249,7 +251,3 @@ def _listen_advice(number: int, settings: NodeSettings) -> str:
     if presence.lacks_redis(settings) and presence.is_announced(settings, settings.port):
         return "This node's web server uses the port. Set the same GOSSIP_REDIS_URL as it has."
     return "Stop the program that uses the port, or set PORT to a free port."
-
-
-def _in_url(host: str, port: int) -> str:
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

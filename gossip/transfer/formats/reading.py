@@ -8,7 +8,7 @@ import json
 import re
 from base64 import b64decode
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from itertools import islice
 from typing import Any, NoReturn
@@ -118,7 +118,7 @@ class Reader:
                     " Restore the first line, or remove this one",
                 )
             if self._wants(key := _key(_object(item), item.line), item.line):
-                _check_names(key, item, strict=True)
+                _checked(item, key, check_names, item.data, strict=True)
                 if "value" not in item.data and item.data.get("deleted") is not True:
                     _refuse_key(item, key, NO_VALUE)
                 yield item.line, self._described(key, item)
@@ -184,7 +184,7 @@ class Reader:
                         "the entry has neither `value` nor `version`",
                         "Add a `value` field",
                     )
-                _check_names(key, item, strict=False)
+                _checked(item, key, check_names, item.data, strict=False)
                 yield item.line, self._described(key, item)
 
     def _wanted_fields(self, *wanted: str) -> Iterator[str]:
@@ -223,10 +223,7 @@ class Reader:
         return True
 
     def _versioned(self, key: str, item: Value) -> Entry:
-        try:
-            entry = decode_line(item.text.encode(), self._limits)
-        except EntryFault as fault:
-            _refuse_key(item, key, str(fault))
+        entry = _checked(item, key, decode_line, item.text.encode(), self._limits)
         if entry.version > self._latest:
             problem = f"version {entry.version} is too far ahead of this machine's clock"
             _refuse_key(item, key, problem, "Check the clocks here and on the exporting node")
@@ -246,10 +243,7 @@ class Reader:
         return Entry(key, 1, self._value(key, item, bytes(_fields(key, item)["value"])), expires_at)
 
     def _value(self, key: str, item: Value, text: bytes) -> bytes:
-        try:
-            return exact(text, self._limits)
-        except EntryFault as fault:
-            _refuse_key(item, key, str(fault))
+        return _checked(item, key, exact, text, self._limits)
 
 
 @contextmanager
@@ -303,19 +297,19 @@ def _check_last(last: Value, count: int, rest: Iterator[Value]) -> None:
         )
 
 
-def _check_names(key: str, item: Value, *, strict: bool) -> None:
+def _checked[**P, T](
+    item: Value, key: str, check: Callable[P, T], *args: P.args, **kwargs: P.kwargs
+) -> T:
+    """Call `check`. If it raises `EntryFault`, refuse the entry and report its line and key."""
     try:
-        check_names(item.data, strict=strict)
+        return check(*args, **kwargs)
     except EntryFault as fault:
         _refuse_key(item, key, str(fault))
 
 
 def _fields(key: str, item: Value) -> dict[str, msgspec.Raw]:
     """Return the JSON text of each field of an entry, and refuse an entry that repeats one."""
-    try:
-        return decode_members(item.text.encode())
-    except EntryFault as fault:
-        _refuse_key(item, key, str(fault))
+    return _checked(item, key, decode_members, item.text.encode())
 
 
 def _consul_text(key: str, pair: dict[str, Any], item: Value) -> str:

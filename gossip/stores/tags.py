@@ -29,11 +29,6 @@ class _Origin(msgspec.Struct, frozen=True):
     """The value of `GOSSIP_TAGS`."""
 
 
-def write_tags(alias: str, tags: TagTable) -> None:
-    """Replace the stored tags."""
-    write_parts(alias, tags=tags)
-
-
 def begin_tags(
     alias: str, before: int, incarnation: int, configured: Mapping[str, str], *, renamed: bool
 ) -> TagTable:

@@ -33,8 +33,7 @@ from gossip.stores.rows import (
     upsert_entries,
     upsert_peers,
 )
-from gossip.stores.sync_status import write_sync_status
-from gossip.stores.tags import write_tags
+from gossip.stores.sync_status import write_parts, write_sync_status
 from gossip.stores.tombstone_hashes import append_hashes
 
 
@@ -184,7 +183,7 @@ class Transactions:
             # existed.
             self._upsert(written)
             if tags is not None:
-                write_tags(self._alias, tags)
+                write_parts(self._alias, tags=tags)
             if kept:
                 upsert_peers(self._alias, kept)
             if forgotten:

@@ -143,11 +143,8 @@ class Feed:
 
     def _leave(self, watch: Subscription[Change]) -> None:
         if self._watchers.remove(watch) and not self._watchers:
-            self._start_linger()
-
-    def _start_linger(self) -> None:
-        loop = asyncio.get_running_loop()
-        self._linger_timer = loop.call_later(self._linger, self._drop_ring)
+            loop = asyncio.get_running_loop()
+            self._linger_timer = loop.call_later(self._linger, self._drop_ring)
 
     def _drop_ring(self) -> None:
         if self._linger_timer is not None:

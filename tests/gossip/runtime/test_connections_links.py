@@ -91,7 +91,7 @@ async def test_broken_connection_discards_queued_outgoing_frames(inbox: Inbox) -
     link.send("a")
     await asyncio.sleep(0)
     link.closed(None)
-    await until(link.outbound.done)
+    await until(link.outbound.task.done)
     wire.reads.set()
     assert wire.sent == []
     assert wire.closed_with is None

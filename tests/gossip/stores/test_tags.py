@@ -10,7 +10,7 @@ from structlog.testing import capture_logs
 
 from gossip.stores.loading import begin_epoch
 from gossip.stores.location import KEY_FILE
-from gossip.stores.tags import write_tags
+from gossip.stores.sync_status import write_parts
 from tests.gossip.stores.databases import execute
 from tests.gossip.stores.journals import running
 
@@ -23,7 +23,7 @@ def start(alias, node_id="me", **options):
 
 def save(alias, **options):
     start(alias, **options)
-    write_tags(alias, TAGS)
+    write_parts(alias, tags=TAGS)
     connections[alias].close()
 
 

@@ -82,6 +82,7 @@ def with_undo(change, undo):
         (f"echo gossipkey_{'A' * 48} > /run/bad; {INSTALL} KEYS=/run/bad", "damaged key"),
         (f"{INSTALL} LAYOUT=split", "LAYOUT must be"),
         (f"{INSTALL} PEERS=10.0.0.2:3001", "without a port"),
+        (f"{INSTALL} PEERS=10.0.0.1, 10.0.0.2", "without spaces"),
         (f"{INSTALL} ADDRESS=localhost", "can't reach this one at localhost"),
         (f"{INSTALL} ADDRESS=10.0.0.7", "can't reach this one at 10.0.0.7"),
         (f"{enable('gossipnode-daphne@3001')}{INSTALL} LAYOUT=single", "Disable them first"),

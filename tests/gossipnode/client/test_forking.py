@@ -61,3 +61,24 @@ def test_forked_children_do_not_use_or_close_parent_connections(
     done = run_python("-c", PROGRAM, kind, url, timeout=DEADLINE, status=None)
     # An empty stderr shows that the watch stayed connected, because reconnecting logs a warning.
     assert (done.stdout, done.stderr) == ("seen by both 3\n", "")
+
+
+LATE_IMPORTS = """
+import sys
+from gossipnode.client import Client, Write
+
+with Client(sys.argv[1]) as node:
+    node.set("late/a", 1)
+    loaded = set(sys.modules)
+    next(node.watch("late/", current=True))
+    node.batch([Write("late/a", delete=True)])
+    with node.listen("late") as heard:
+        node.send("late", 1)
+        next(heard)
+    print(sorted(name for name in sys.modules.keys() - loaded if name.startswith("gossip")))
+"""
+
+
+def test_client_in_use_imports_no_more_of_its_modules(node: NodeProcess) -> None:
+    """A child that is forked during another thread's import waits forever for that module."""
+    assert run_python("-c", LATE_IMPORTS, f"http://127.0.0.1:{node.port}").stdout == "[]\n"

@@ -294,6 +294,8 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         if current.expires_at is not None and not self._has_same_expiry(current):
             effect = "replaces" if self.cleaned_data.get("expiry") else "removes"
             expiry = f" That also {effect} its expiry, {moment(current.expires_at)}."
+        elif not self._has_same_expiry(current):
+            expiry = " That also makes it expire, although it has no expiry now."
         return forms.ValidationError(
             format_html(
                 "Nothing was saved, because {}. Save again to replace the value that {} wrote.{}"

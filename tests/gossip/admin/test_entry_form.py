@@ -191,6 +191,17 @@ def test_expiry_during_clock_change_needs_offset(client, fake, settings, typed):
     assert stored() == b"1"
 
 
+def test_conflict_says_that_saving_again_restores_removed_expiry(client, store):
+    store(Entry("k", 5, b"1", expires_at=FAR_FUTURE))
+    form = open_form(client, CHANGE)
+    store(Entry("k", 7, b"1"))
+    page = form.fill(value="2").submit()
+    assert "also makes it expire, although it has no expiry now" in messages(page)[0]
+    read_form(page).fill(expiry="").submit()
+    written = services.get("k")
+    assert (written.raw, written.expires_at) == (b"2", None)
+
+
 def test_clearing_expiry_makes_entry_permanent(client, store):
     store(Entry("k", 5, b"1", expires_at=FAR_FUTURE + 999))
     form = open_form(client, CHANGE)

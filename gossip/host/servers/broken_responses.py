@@ -5,7 +5,7 @@ import logging
 import socket
 from typing import Final
 
-from gossip.core.errors import GossipError
+from gossip.core.errors import Unavailable
 from gossip.utils.log import get_logger
 
 STALLED: Final = 60
@@ -26,7 +26,7 @@ def drop_stalled_clients(listening: socket.socket) -> None:
 def is_a_defect(record: logging.LogRecord) -> bool:
     """Filter a server's log: return False for expected errors, which don't need a traceback."""
     error = record.exc_info[1] if record.exc_info else None
-    if isinstance(error, GossipError):
+    if isinstance(error, Unavailable):
         # The node became unavailable in the middle of a response, so the server closes the
         # connection. Log a one-line warning instead of the server's traceback.
         detail = "The node couldn't finish a response. The client should send its request again."

@@ -28,7 +28,7 @@ pytestmark = pytest.mark.slow
 APPLICATION = """
 import asyncio, types
 from django.conf import settings
-from gossip.core.errors import Unavailable
+from gossip.core.errors import Unavailable, WriteRefused
 from gossip.host.entry import daphne_command
 from gossip.host.servers import broken_responses
 
@@ -55,6 +55,8 @@ async def application(scope, receive, send):
     while text := (await receive()).get("text"):
         if text.startswith("rest"):
             await asyncio.sleep(float(text[4:]))
+        elif text == "write":
+            raise WriteRefused("quota", "the consumer's write doesn't fit")
         elif text == "echo":
             await send({"type": "websocket.send", "text": text})
 """
@@ -107,6 +109,14 @@ def test_unavailable_node_mid_response_logs_one_line(ports, daphne):
     daphne.wait_for("the database is slow")
     assert "Traceback" not in daphne.text[before:]
     assert daphne.text.count("answer_broken_off") == 1
+
+
+def test_refusal_that_consumer_does_not_catch_is_logged_with_traceback(ports, daphne):
+    before = len(daphne.text)
+    with upgraded(ports[0]) as sock:
+        sock.sendall(header_of_frame(5) + b"write")
+        daphne.wait_for("the consumer's write doesn't fit")
+    eventually(lambda: "guarded.py" in daphne.text[before:])
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="needs TCP_USER_TIMEOUT")

@@ -18,7 +18,7 @@ import pytest
 from django.conf import settings
 from structlog.testing import capture_logs
 
-from gossip.core.errors import ConfigurationError, GossipError
+from gossip.core.errors import ConfigurationError, Unavailable
 from gossip.host.servers import uvicorn_protocols, uvicorn_server
 from gossip.runtime.problems import process_problems
 from gossip.transport import tls
@@ -50,7 +50,7 @@ async def application(scope: Scope, receive: Receive, send: Send) -> None:
         pass
     await send({"type": "http.response.start", "status": 200})
     if scope["path"] == "/broken":
-        raise GossipError("the node went away")
+        raise Unavailable("the node went away")
     if scope["path"] == "/slow":
         await asyncio.sleep(SHORT / 3)
     await send({"type": "http.response.body", "body": scope["scheme"].encode()})

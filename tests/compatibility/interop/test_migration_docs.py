@@ -91,7 +91,7 @@ async def test_migration_guide_commands_print_documented_output(cluster: MixedCl
 
 
 async def test_documented_forget_command_removes_replaced_legacy_node(tmp_path: Path) -> None:
-    [line] = re.findall(r"^gossipnode (forget .*)", TEXT, re.MULTILINE)
+    [line] = re.findall(r"^GOSSIP_TOKEN=\$TOKEN gossipnode (forget .*)", TEXT, re.MULTILINE)
     old, new = free_ports(2)
     token = "the-token-of-the-operator"
     settings = SETTINGS | {"GOSSIP_ADMISSION": "off", "GOSSIP_API_TOKENS": token}
@@ -103,6 +103,7 @@ async def test_documented_forget_command_removes_replaced_legacy_node(tmp_path: 
             await soon(lambda: stays.client.statuses() == {"node-1": "active"})
         async with running(NodeProcess(old, tmp_path / "replacement", settings=joins)):
             await soon(lambda: stays.client.statuses()["node-1"] == "lost")
-            line = line.replace("node4.example:3001", f"localhost:{new}").replace("$TOKEN", token)
-            assert Script("", tmp_path)(*line.split()) == Ended(0, "forgot node-1\n")
+            line = line.replace("node4.example:3001", f"localhost:{new}")
+            gossipnode = Script("", tmp_path, GOSSIP_TOKEN=token)
+            assert gossipnode(*line.split()) == Ended(0, "forgot node-1\n")
             await soon(lambda: stays.client.health()["status"] == "healthy")

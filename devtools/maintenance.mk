@@ -98,12 +98,10 @@ prove-replacement: venv-dev ## Test a rolling replacement of five real nodes wit
 prove-upgrade: venv-dev ## Test rolling upgrades of up to 80 real nodes from the last release during writes
 	@$(CLEAN) $(BIN)/python -m tests.compatibility.interop.prove_upgrade $(ARGS)
 
-# The hosts install a clone of HEAD, so commit your changes first. They have no network, so pip
-# uses the wheels that are built here.
+# The hosts install a clone of HEAD, so commit your changes first.
 HOSTS := build/hosts
 prove-install: venv-dev git ip debootstrap systemd-nspawn ## Install, break and upgrade three hosts with real systemd (as root)
 	@test -e $(HOSTS)/image/etc/pip.conf || sh tests/long/install/hosts.sh $(HOSTS) image
-	@$(BIN)/python -m pip wheel --quiet --wheel-dir $(HOSTS)/wheels -c $(CONSTRAINTS) -r requirements.txt
 	@$(CLEAN) $(BIN)/python -m pytest -v -x -p no:schemathesis tests/long/install/prove_install.py $(ARGS)
 
 prove-detector: venv-dev ## Check that hours of packet loss don't cause a live member to be removed

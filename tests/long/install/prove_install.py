@@ -86,8 +86,20 @@ class Host:
         return health.get("status") == "healthy" and health["peers"]["active"] == 2
 
 
+@pytest.fixture(scope="module")
+def wheels(tmp_path_factory):
+    """Build the wheels of both releases' requirements, because the hosts have no network."""
+    directory, wheels = tmp_path_factory.mktemp("requirements"), HOSTS / "wheels"
+    for revision in RELEASE, "HEAD":
+        for name in "constraints.txt", "requirements.txt":
+            (directory / name).write_text(run_command(["git", "show", f"{revision}:{name}"]).stdout)
+        pip = [sys.executable, "-m", "pip", "wheel", "--wheel-dir", wheels]
+        run_command([*pip, "-c", "constraints.txt", "-r", "requirements.txt"], cwd=directory)
+    return wheels
+
+
 @pytest.fixture
-def hosts():
+def hosts(wheels):
     """Boot three hosts that have only Python, make and a checkout."""
     shared = HOSTS / "shared"
     hosts_sh("down")
@@ -95,7 +107,7 @@ def hosts():
     run_command(["git", "init", "--quiet", "--bare", "-b", "main", shared / "repository"])
     run_command(["git", "push", "--quiet", shared / "repository", "HEAD:refs/heads/main"])
     try:
-        hosts_sh("up", sys.base_prefix, HOSTS / "wheels")
+        hosts_sh("up", sys.base_prefix, wheels)
         hosts = [Host(number) for number in (1, 2, 3)]
         clone = "apt-get install git make; git clone /shared/repository /opt/gossipnode"
         with ThreadPoolExecutor() as pool:

@@ -8,7 +8,7 @@ from django.conf import settings
 
 from gossip.conf import data_dir
 from gossip.core.context import CloseCode
-from gossip.core.members.dial_failures import SAME_KEY, TRUST_EVERY_USER
+from gossip.core.members.dial_failures import SAME_KEY
 from gossip.core.wire.addresses import place
 from gossip.runtime import registry
 from gossip.runtime.interfaces import Hub, OpenLink
@@ -113,7 +113,7 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
         elif user is not None:
             detail = (
                 f"Rejected a peer that runs as {describe(user)}. Without a cluster key, this node"
-                f" admits only its own user and root. {SAME_KEY} {TRUST_EVERY_USER}"
+                f" admits only its own user and root. {SAME_KEY}"
             )
             _warnings.warn("peer_refused", detail=detail)
             await self.close(CloseCode.NOT_ADMITTED, "not admitted: it runs as another user")

@@ -59,7 +59,7 @@ ALLOWED_HOSTS = ["*"]
 
 # DATA_UPLOAD_MAX_MEMORY_SIZE has Django's default of 2.5 MiB, but here it limits the whole request
 # body, including uploaded files. A larger upload fails with 413, so raise it if you need to. The
-# server's other request limits, and GOSSIP_HTTP_ACCESS=local, apply to your own views too.
+# server's other request limits, and GOSSIP_HTTP_ACCESS, apply to your own views too.
 
 # All loggers write to standard error, unless you add a handler to the root logger. If you define
 # LOGGING, include `"disable_existing_loggers": False`. 4xx responses and security events aren't

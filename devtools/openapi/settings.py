@@ -50,8 +50,8 @@ SPECTACULAR_SETTINGS = {
                     "Requests need a token from GOSSIP_API_TOKENS, or a scoped token from"
                     " GOSSIP_TOKENS_FILE. Tokens from GOSSIP_READ_TOKENS can only read. A node"
                     " that has no tokens serves only its own machine, and only if it isn't behind"
-                    " a proxy, and listens on loopback or has GOSSIP_HTTP_ACCESS=local. With"
-                    " GOSSIP_READ_ACCESS=open, anyone can read."
+                    " a proxy, and listens on loopback or sets GOSSIP_HTTP_ACCESS to `api` or"
+                    " `local`. With GOSSIP_READ_ACCESS=open, anyone can read."
                 ),
             }
         }

@@ -24,7 +24,6 @@ from gossip.core.errors import (
     WriteUnanswered,
     WriteUnconfirmed,
 )
-from gossip.core.members.dial_failures import TRUST_EVERY_USER
 from gossip.services import (
     ForgetRefused,
     NoEngine,
@@ -109,15 +108,13 @@ class ExposedWithoutTokens(NeedsTokens):
     """The node has no tokens and may be reachable from other machines, so it serves nobody."""
 
     hint = (
-        f"{NeedsTokens.hint} A standalone node without a proxy can set GOSSIP_HTTP_ACCESS=local"
-        " instead, to serve only its own machine."
+        f"{NeedsTokens.hint} A standalone node without a proxy can set GOSSIP_HTTP_ACCESS=api"
+        " instead, to serve its own user and root on its own machine."
     )
 
 
 class OtherUser(NeedsTokens):
     """The node has no tokens, and the client runs as neither the node's user nor root."""
-
-    hint = f"{NeedsTokens.hint} {TRUST_EVERY_USER}"
 
 
 class CompressedBody(UnsupportedMediaType):

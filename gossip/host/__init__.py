@@ -17,6 +17,7 @@ Start with `runner`, which describes the steps of startup and shutdown.
 | `site_settings` | builds the settings of a site's node |
 | `checkout` | finds mistakes in the settings of the standalone project |
 | `servers` | the limits that a node adds to uvicorn and Daphne |
+| `localhost` | keeps other users from taking the node's port on `::1` |
 | `launch` | the role of this process, its command, and the address that it listens on |
 | `process` | stop signals, forced exit, garbage collection and file descriptors |
 | `static_files`, `asgi_wrappers` | static files, lazy loading and the local-only check |

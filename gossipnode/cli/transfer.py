@@ -1,6 +1,5 @@
 """Implements `gossipnode import` and `export` through a running node's HTTP API."""
 
-import os
 from argparse import Namespace
 from collections.abc import Iterator
 from itertools import chain
@@ -25,7 +24,6 @@ from gossipnode.cli.import_sender import Sender
 from gossipnode.cli.options import parsed_copies
 from gossipnode.cli.output import print_stderr
 from gossipnode.client import Client, Copies, Unavailable
-from gossipnode.client.address import DEFAULT, URL
 from gossipnode.client.batches import Export
 from gossipnode.client.errors import with_hint
 
@@ -36,7 +34,7 @@ def transfer(name: str, given: Namespace) -> None:
     try:
         with exit_at_sigterm(), node(given.url, given.token) as client:
             if given.url is None:
-                print_stderr(f"the node is {os.environ.get(URL, DEFAULT)}")
+                print_stderr(f"the node is {','.join(client._urls)}")  # noqa: SLF001  # it may come from node.env
             if name == "export":
                 print_stderr(_export(client, given.file, given.prefix))
             else:

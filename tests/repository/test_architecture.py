@@ -68,12 +68,13 @@ MAY_IMPORT: dict[str, set[str]] = {
     "scaled": {"host"},
     "gossip": {"host", "utils"},
     "client": {"utils"},
-    "cli": {"client", "conf", "core", "formats", "management", "transfer", "utils"},
+    "installer": set(),
+    "cli": {"client", "conf", "core", "formats", "installer", "management", "transfer", "utils"},
 }
 """Maps each layer to the layers that it may import.
 
 The layers are the top-level modules and packages of `gossip`, `gossip/__init__.py` itself, and the
-`client` and `cli` packages of `gossipnode`.
+`client`, `cli` and `installer` packages of `gossipnode`.
 """
 
 THIRD_PARTY_OF_CORE = {"cryptography", "msgspec", "rfc8785", "sortedcontainers"}
@@ -100,7 +101,7 @@ def layer(name: str) -> str:
     """Return the layer of a module or of a name in it. The standalone project is `gossipnode`."""
     package, top, *_ = *name.split("."), ""
     if package == "gossipnode":
-        return top if top in {"cli", "client"} else package
+        return top if top in {"cli", "client", "installer"} else package
     # The file formats are a lower layer than the rest of `transfer`, because `stores` uses them.
     return "formats" if name.startswith("gossip.transfer.formats") else top or package
 

@@ -40,11 +40,6 @@ CLOSE_REASONS: Final = {
 SAME_KEY: Final = (
     "Give both nodes the same key (GOSSIP_CLUSTER_KEYS_FILE) and cluster name (GOSSIP_CLUSTER)."
 )
-TRUST_EVERY_USER: Final = (
-    "GOSSIP_HTTP_ACCESS=local trusts every user of the machine instead, but that also lets in the"
-    " visitors of any proxy on the machine."
-)
-"""The remedy that every refusal of another user offers, after a token or a cluster key."""
 NEW_ID: Final = "Give one node another NODE_ID or, if that isn't set, an empty data directory."
 
 ABSENT: Final = re.compile(
@@ -69,7 +64,6 @@ _ADVICE: Final = {
     f"^{UNPROVEN}": SAME_KEY,
     f"^{OTHER_USER}": (
         f"Without a cluster key, this node joins only its own user and root. {SAME_KEY}"
-        f" {TRUST_EVERY_USER}"
     ),
     f"^{CLOSE_REASONS[CloseCode.NOT_ADMITTED]}": SAME_KEY,
     f"^{CLOSE_REASONS[CloseCode.OWN_ID]}": NEW_ID,

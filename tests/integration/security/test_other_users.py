@@ -125,8 +125,8 @@ def test_every_door_refuses_other_user(tmp_path):
         assert read(port, "/gossip/health").status == 200
         refusal = json.loads(read(port, "/gossip/data").body)
         assert refusal["message"].endswith(f"runs as the user {OTHER}")
-        for remedy in "GOSSIP_API_TOKENS", "GOSSIP_HTTP_ACCESS=local", "visitors of any proxy":
-            assert remedy in refusal["hint"]
+        assert "GOSSIP_API_TOKENS" in refusal["hint"]
+        assert "GOSSIP_HTTP_ACCESS" not in refusal["hint"]
         assert not can_join(port)
         eventually(lambda: f"Rejected a peer that runs as the user {OTHER}" in process.text)
         assert process.text.count("the caller runs as") == 1

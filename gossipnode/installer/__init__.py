@@ -1,0 +1,1 @@
+"""What the commands know about a node that `make install` has installed."""

@@ -5,6 +5,7 @@ import pytest
 from gossip.conf.cluster_key import new_key, write_key
 from tests.integration.deployment.installer_sandbox import KEY, SETTINGS, sandbox
 from tests.integration.deployment.systemd_units import assignments
+from tests.support.clients.api_tokens import table
 
 pytestmark = pytest.mark.full
 
@@ -16,9 +17,10 @@ WRITTEN = {
     "GOSSIP_PUBLIC_URL": "ws://10.0.0.1:3001/ws",
     "GOSSIP_BOOTSTRAP_PEERS": "ws://10.0.0.1:3001/ws,ws://node2:3001/ws",
     "GOSSIP_CLUSTER_KEYS_FILE": "/etc/gossipnode/cluster.keys",
-    "GOSSIP_HTTP_ACCESS": "local",
     "HOST": "0.0.0.0",
 }
+TOKENS = "/etc/gossipnode/tokens.toml"
+CLOSED = WRITTEN | {"GOSSIP_TOKENS_FILE": TOKENS, "GOSSIP_HTTP_ACCESS": "api"}
 BY_HAND = "".join(f"{name}='{value}'\n" for name, value in WRITTEN.items())
 
 
@@ -42,6 +44,7 @@ def write_settings(machine, text):
 def settings_of(machine):
     variables = assignments(machine.path(SETTINGS).read_text())
     variables.pop("GOSSIP_NODE_NAME", None)
+    assert len(variables.pop("GOSSIP_API_TOKENS")) == 48
     return variables
 
 
@@ -80,6 +83,8 @@ def with_undo(change, undo):
         (f"{INSTALL} KEYS=missing", "/opt/gossipnode/missing doesn't exist"),
         (f"{INSTALL} KEYS=Makefile", "Makefile has no cluster key"),
         (f"echo gossipkey_{'A' * 48} > /run/bad; {INSTALL} KEYS=/run/bad", "damaged key"),
+        (f"{INSTALL} TOKENS=missing", "/opt/gossipnode/missing doesn't exist"),
+        (f"{INSTALL} TOKENS=Makefile", "Makefile isn't a token file"),
         (f"{INSTALL} LAYOUT=split", "LAYOUT must be"),
         (f"{INSTALL} PEERS=10.0.0.2:3001", "without a port"),
         (f"{INSTALL} PEERS=10.0.0.1, 10.0.0.2", "without spaces"),
@@ -108,7 +113,7 @@ def test_refuses_machine_or_arguments(machine, command, message):
         (BY_HAND, f"{INSTALL} PEERS=node3", "has another ADDRESS or PEERS"),
         (BY_HAND, "make install", "cluster.keys is missing"),
         ("\ufeff" + BY_HAND, INSTALL, "byte order mark"),
-        (BY_HAND + "DATABASE_URL=postgres://db/a?b=c&d=e\n", INSTALL, "Write line 6"),
+        (BY_HAND + "DATABASE_URL=postgres://db/a?b=c&d=e\n", INSTALL, "Write line 5"),
         (BY_HAND + "GOSSIP_TLS_CERT_FILE=/etc/node.pem\n", INSTALL, "Add LAYOUT=single"),
     ],
 )
@@ -119,8 +124,10 @@ def test_refuses_settings(machine, text, command, message):
 
 def test_installs_split_node_and_keeps_its_key(machine):
     assert machine.run(INSTALL) == "The node is ready.\n"
-    assert settings_of(machine) == WRITTEN | {"GOSSIP_REDIS_URL": OWN_REDIS}
-    assert machine.run("stat -c '%a %U:%G' /etc/gossipnode/*") == "640 root:gossipnode\n" * 2
+    assert settings_of(machine) == CLOSED | {"GOSSIP_REDIS_URL": OWN_REDIS}
+    assert machine.run("stat -c '%a %U:%G' /etc/gossipnode/*") == (
+        "640 root:gossipnode\n" * 2 + "644 root:gossipnode\n"
+    )
     assert f"--now gossipnode-redis.service {SPLIT}\n" in machine.path("/run/calls").read_text()
     machine.path("/run/other").write_text(write_key(new_key()))
     assert_refuses(machine, "make install KEYS=/run/other", "differs from /run/other")
@@ -130,7 +137,7 @@ def test_installs_split_node_and_keeps_its_key(machine):
 def test_installs_single_process_on_ipv6(machine):
     machine.run(f"{INSTALL} ADDRESS=fd00::1 LAYOUT=single")
     ipv6 = {"GOSSIP_PUBLIC_URL": "ws://[fd00::1]:3001/ws", "HOST": "::"}
-    assert settings_of(machine) == WRITTEN | ipv6
+    assert settings_of(machine) == CLOSED | ipv6
     assert "--now gossipnode.service\n" in machine.path("/run/calls").read_text()
 
 
@@ -138,7 +145,7 @@ def test_accepts_files_as_editors_save_them(machine):
     write_settings(machine, BY_HAND.replace("\n", "\r\n").rstrip())
     machine.path("/run/saved").write_bytes(f"\ufeff{KEY}\r\n".encode())
     machine.run(f"{INSTALL} KEYS=/run/saved; {INSTALL}")
-    assert settings_of(machine) == WRITTEN | {"GOSSIP_REDIS_URL": OWN_REDIS}
+    assert settings_of(machine) == CLOSED | {"GOSSIP_REDIS_URL": OWN_REDIS}
 
 
 def test_upgrade_replaces_redis_of_recipe_and_reports_only_edited_units(machine):
@@ -153,8 +160,8 @@ def test_upgrade_replaces_redis_of_recipe_and_reports_only_edited_units(machine)
     assert output.count("Replaced an edited unit") == 1
     assert "systemctl edit gossipnode-web@.service" in output
     assert machine.path(f"{UNITS}/gossipnode-web@.service.before").read_text() == "# Edited\n"
-    assert settings_of(machine) == WRITTEN | {"GOSSIP_REDIS_URL": OWN_REDIS}
-    assert machine.path(f"{SETTINGS}.before").read_text() == old
+    assert settings_of(machine) == CLOSED | {"GOSSIP_REDIS_URL": OWN_REDIS}
+    assert machine.path(f"{SETTINGS}.before").read_text().startswith(old)
     units = "gossipnode-redis.service gossipnode-web@3002.service gossipnode-worker@a.service"
     assert f"--now {units}\n" in machine.path("/run/calls").read_text()
 
@@ -166,3 +173,35 @@ def test_installs_driver_and_migrates_postgresql_before_node_starts(machine, ena
     calls = machine.path("/run/calls").read_text()
     steps = "-r requirements-postgres.txt\n", "manage.py migrate", "systemctl enable"
     assert sorted(steps, key=calls.index) == list(steps)
+
+
+@pytest.mark.parametrize(
+    ("lines", "has_identity", "added"),
+    [
+        ("", False, {"GOSSIP_API_TOKENS", "GOSSIP_TOKENS_FILE", "GOSSIP_HTTP_ACCESS"}),
+        ("GOSSIP_HTTP_ACCESS=open\nGOSSIP_API_TOKENS=mine\n", False, {"GOSSIP_TOKENS_FILE"}),
+        ("GOSSIP_HTTP_ACCESS=local\n", False, set()),
+        ("GOSSIP_HTTP_ACCESS=local\n", True, set()),
+        ("", True, set()),
+        ("GOSSIP_HTTP_ACCESS=api\n", True, {"GOSSIP_API_TOKENS", "GOSSIP_TOKENS_FILE"}),
+        ("GOSSIP_READ_TOKENS=mine\n", True, {"GOSSIP_API_TOKENS", "GOSSIP_TOKENS_FILE"}),
+    ],
+)
+def test_adds_tokens_only_if_no_program_is_locked_out(machine, lines, has_identity, added):
+    write_settings(machine, BY_HAND + lines)
+    if has_identity:
+        machine.run("mkdir /var/lib/gossipnode; touch /var/lib/gossipnode/identity.pem")
+    output = machine.run(f"{INSTALL} LAYOUT=single")
+    before, after = assignments(BY_HAND + lines), assignments(machine.path(SETTINGS).read_text())
+    assert after.keys() - before.keys() == added
+    assert before.items() <= after.items()
+    assert ("can read and write all keys" in output) == ("local" in lines)
+
+
+def test_tokens_fill_only_empty_file(machine):
+    machine.path("/run/tokens").write_text(table("shop", ""))
+    machine.path("/run/other").write_text(table("other", ""))
+    machine.run(f"{INSTALL}; make install TOKENS=/run/tokens; make install TOKENS=/run/tokens")
+    assert machine.path(TOKENS).read_text() == table("shop", "")
+    machine.run(": > /run/calls")
+    assert_refuses(machine, "make install TOKENS=/run/other", "differs from /run/other")

@@ -1,0 +1,134 @@
+"""`gossipnode grant` and `revoke`, and the options that they share with `token`."""
+
+import tomllib
+from concurrent.futures import ThreadPoolExecutor
+from hashlib import sha256
+from io import StringIO
+
+import pytest
+from django.core.management import CommandError, call_command
+
+from gossip.conf.followed_files import POLL_INTERVAL
+from gossip.conf.tokens import TokensFile
+from gossip.management import tokens
+from tests.support.child_process import checkout_environment, run_command
+from tests.support.clients.api_tokens import table
+from tests.support.clients.cli_process import COMMAND, Script
+from tests.support.fakes.api_fixtures import configure
+from tests.support.network.ports import free_port
+from tests.support.nodes.node_process import NodeProcess
+from tests.support.nodes.shared_node import url
+from tests.support.waiting import eventually
+
+__all__ = ["configure"]
+
+OLD = "# The first.\n" + table("first", 'read = [\n  "a/",\n]') + "\n# The last.\n" + table("z", "")
+
+
+@pytest.fixture
+def file(tmp_path, configure, monkeypatch):
+    file = tmp_path / "tokens.toml"
+    file.write_text(OLD)
+    configure(tokens_file=file)
+    monkeypatch.setattr("gossip.management.commands.gossip.time.sleep", lambda _: None)
+    return file
+
+
+def gossip(*arguments):
+    output, errors = StringIO(), StringIO()
+    call_command("gossip", *arguments, stdout=output, stderr=errors)
+    return output.getvalue(), errors.getvalue()
+
+
+def test_grant_adds_token_and_revoke_restores_file(file):
+    file.chmod(0o640)
+    token, notice = gossip("grant", "shop", "--read", "é/", 'a"', "--read", "b", "--tags", "shop")
+    rights = TokensFile(file, frozenset()).find(token.strip().encode())
+    assert (rights.scope["read"], rights.scope["tags"]) == (("é/", 'a"', "b"), ("shop",))
+    assert "on this machine only" in notice
+    assert "on this machine only" in gossip("revoke", "shop")[1]
+    assert (file.read_text(), file.stat().st_mode & 0o777) == (OLD, 0o640)
+    assert list(file.parent.iterdir()) == [file]
+
+
+@pytest.mark.parametrize("newline", ["\n", "\r\n"])
+def test_revoke_keeps_comment_of_next_token(file, newline):
+    file.write_text(f"\ufeff{OLD.rstrip()}", newline=newline)
+    gossip("revoke", "first")
+    assert tomllib.loads(file.read_text()).keys() == {"z"}
+    assert "# The last." in file.read_text()
+
+
+@pytest.mark.parametrize(
+    ("content", "arguments", "message"),
+    [
+        (OLD, ("grant", "first"), "already has a token 'first'"),
+        (OLD, ("grant", "shop", "--tags", "a b"), "Each name in `tags`"),
+        (OLD, ("revoke", "firs"), "It has: first, z"),
+        ("[shop", ("grant", "other"), "isn't valid TOML"),
+        (f'a = {{sha256 = "{"0" * 64}"}}', ("revoke", "a"), "by hand"),
+    ],
+)
+def test_refusal_leaves_file_unchanged(file, content, arguments, message):
+    file.write_text(content)
+    with pytest.raises(CommandError, match=message):
+        gossip(*arguments)
+    assert file.read_text() == content
+
+
+def test_grant_without_token_file_names_variable(configure):
+    configure(tokens_file=None)
+    with pytest.raises(CommandError, match="Set GOSSIP_TOKENS_FILE"):
+        gossip("grant", "shop")
+
+
+def test_grant_reports_empty_prefix(file):
+    assert "has no limit for: write" in gossip("grant", "shop", "--write", "")[1]
+
+
+def test_concurrent_grants_keep_every_token(file):
+    with ThreadPoolExecutor(8) as pool:
+        made = list(pool.map(lambda number: tokens.grant(file, f"n{number}", {}), range(16)))
+    assert all(sha256(token.encode()).hexdigest() in file.read_text() for token in made)
+
+
+def test_token_command_takes_same_options():
+    assert tomllib.loads(gossip("token", "shop", "--write", "shop/")[0])["shop"]["write"] == [
+        "shop/"
+    ]
+
+
+@pytest.mark.slow
+def test_grant_refuses_output_into_token_file(file):
+    env = checkout_environment(GOSSIP_TOKENS_FILE=str(file))
+    with file.open("a") as output:
+        done = run_command([*COMMAND, "grant", "shop"], env=env, stdout=output, status=1)
+    assert "leave out `>>`" in done.stderr
+    assert file.read_text() == OLD
+
+
+@pytest.mark.slow
+def test_running_node_follows_grant_and_revoke(tmp_path):
+    (file := tmp_path / "tokens.toml").touch()
+    settings = {"GOSSIP_TOKENS_FILE": str(file)}
+    with NodeProcess(free_port(), tmp_path / "node", settings=settings) as node:
+        root = Script("", tmp_path, **settings)
+        token = root("grant", "shop", "--write", "shop/").output.strip()
+        shop = Script(url(node), tmp_path, GOSSIP_TOKEN=token)
+        eventually(lambda: shop("set", "shop/a", "b").code == 0)
+        assert "lacks the right" in shop("set", "other", "b").errors
+        root("revoke", "shop")
+        eventually(lambda: "isn't one of them" in shop("get", "shop/a").errors)
+
+
+@pytest.mark.parametrize("arguments", [("grant", "shop"), ("revoke", "first")])
+def test_command_returns_only_after_node_has_applied_change(file, monkeypatch, arguments):
+    node = TokensFile(file, frozenset())
+
+    def poll_for(seconds):
+        for _ in range(int(seconds / POLL_INTERVAL)):
+            node.poll()
+
+    monkeypatch.setattr("gossip.management.commands.gossip.time.sleep", poll_for)
+    token = gossip(*arguments)[0].strip()
+    assert node.find(token.encode()) if token else not node.find(b"first")

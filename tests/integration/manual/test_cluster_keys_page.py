@@ -48,7 +48,7 @@ def add_key_to_open_cluster(directory):
         for address in "10.0.0.1", "10.0.0.2":
             settings = {
                 "HOST": "0.0.0.0",
-                "GOSSIP_HTTP_ACCESS": "local",
+                "GOSSIP_HTTP_ACCESS": "api",
                 "GOSSIP_PUBLIC_URL": f"ws://{address}:3001/ws",
                 "GOSSIP_BOOTSTRAP_PEERS": "ws://10.0.0.1:3001/ws",
                 "GOSSIP_ADMISSION": "off",

@@ -59,7 +59,7 @@ def safe_cluster(directory: Path, size: int, **settings: str) -> Cluster:
     urls = {port: f"ws://localhost:{port}/ws" for port in free_ports(size)}
     settings |= {
         "GOSSIP_BOOTSTRAP_PEERS": ",".join(urls.values()),
-        "GOSSIP_HTTP_ACCESS": "local",
+        "GOSSIP_HTTP_ACCESS": "api",
     }
     key = Path(with_key(directory)["GOSSIP_CLUSTER_KEYS_FILE"]).read_text()
     nodes = []

@@ -6,7 +6,12 @@ from pathlib import Path
 import pytest
 
 from gossipnode.client import Client
-from tests.support.child_process import BackgroundProcess, clean_environment, run_command
+from tests.support.child_process import (
+    BackgroundProcess,
+    clean_environment,
+    run_command,
+    run_python,
+)
 from tests.support.docs.manual import code_blocks, text_of
 from tests.support.network.ports import free_port
 from tests.support.nodes.cluster import Cluster, with_key
@@ -64,12 +69,17 @@ def test_example_service_tracks_prices_and_answers_queries_after_node_restart(
 ) -> None:
     install(tmp_path, "eventsource")
     (tmp_path / "service.mjs").write_text(text_of("docs/clients/service.mjs"))
-    cluster = Cluster(tmp_path, 2, settings={"GOSSIP_API_TOKENS": TOKEN, **with_key(tmp_path)})
+    (tokens := tmp_path / "tokens.toml").touch(0o600)
+    settings = {"GOSSIP_API_TOKENS": TOKEN, "GOSSIP_TOKENS_FILE": str(tokens)}
+    [grant] = re.findall(r"`gossipnode (grant .*?)`", text_of("docs/clients/nodejs.md"))
+    environment = settings | {"GOSSIP_DATA_DIR": str(tmp_path / "unused")}
+    granted = run_python("manage.py", "gossip", *grant.split(), env=environment).stdout.strip()
+    cluster = Cluster(tmp_path, 2, settings=settings | with_key(tmp_path))
     for client in cluster.clients:
         client.token = TOKEN
     with cluster:
         own, other = cluster.nodes
-        variables = {"GOSSIP_URL": f"http://127.0.0.1:{own.port}", "GOSSIP_TOKEN": TOKEN}
+        variables = {"GOSSIP_URL": f"http://127.0.0.1:{own.port}", "GOSSIP_TOKEN": granted}
         with Client(f"http://127.0.0.1:{other.port}", token=TOKEN) as asker:
 
             def serves(**prices: object) -> bool:

@@ -1,4 +1,4 @@
-"""A real Prometheus, configured as in the manual, scrapes a local node or discovers all nodes."""
+"""A real Prometheus, configured as in the manual, discovers and scrapes all nodes."""
 
 from pathlib import Path
 
@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.clients.api_tokens import table
 from tests.support.clients.node_client import Client
-from tests.support.docs.manual import code_blocks, section, text_of
+from tests.support.docs.manual import code_blocks, text_of
 from tests.support.nodes.cluster import Cluster, with_key
 from tests.support.servers.prometheus import configured
 from tests.support.waiting import eventually
@@ -24,21 +24,10 @@ def as_in_the_manual(port: int, token_file: Path) -> str:
     return block.replace("30s", "1s").replace("10s", "1s")
 
 
-def test_local_prometheus_scrapes_node_without_token(tmp_path: Path) -> None:
-    page = section("docs/operating/monitor.md", "Scrape without a token")
-    [block] = code_blocks(page, "yaml")
-    settings = with_key(tmp_path) | {"GOSSIP_HTTP_ACCESS": "local"}
-    with (
-        Cluster(tmp_path, 1, settings=settings) as (node,),
-        configured(block.replace("3001", str(node.port)).replace("10s", "1s")) as server,
-    ):
-        eventually(lambda: server.query('gossip_ready{job="gossipnode"} == 1'))
-
-
 def test_prometheus_discovers_all_nodes_and_keeps_dead_node_as_target(tmp_path: Path) -> None:
     (token_file := tmp_path / "gossipnode.token").write_text(TOKEN)
     (tokens := tmp_path / "tokens.toml").write_text(table(TOKEN, ""))
-    settings = with_key(tmp_path) | {"GOSSIP_TOKENS_FILE": str(tokens)}
+    settings = with_key(tmp_path) | {"GOSSIP_TOKENS_FILE": str(tokens), "GOSSIP_HTTP_ACCESS": "api"}
     cluster = Cluster(tmp_path, 3, settings=settings)
     first, below_a_path, dying = cluster.nodes
     below_a_path.settings["PUBLIC_URL"] = f"http://localhost:{below_a_path.port}/nodes/two"

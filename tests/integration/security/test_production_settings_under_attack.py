@@ -36,6 +36,7 @@ from tests.support.waiting import PROMPTLY, eventually
 pytestmark = pytest.mark.full
 
 PORT = 29001
+TOKEN = "the-token-of-root"
 STRANGER = "10.0.0.254"
 ADDRESSES = [f"10.0.0.{number}" for number in range(1, 6)]
 FAULTS: list[Callable[[bytes], list[bytes]]] = [
@@ -55,14 +56,23 @@ def variables(keys: Path, own: str, first: str) -> dict[str, str]:
     block = code_blocks(text_of("docs/operating/start.md"), "ini")[0]
     shown = dict(line.replace("'", "").split("=") for line in block.splitlines())
     del shown["GOSSIP_REDIS_URL"]  # These nodes are single processes.
+    (tokens := keys.with_name("tokens.toml")).touch(0o600)
     ours = {
         "GOSSIP_NODE_NAME": f"node{own.rpartition('.')[2]}",
         "GOSSIP_PUBLIC_URL": url(own),
         "GOSSIP_BOOTSTRAP_PEERS": url(first),
         "GOSSIP_CLUSTER_KEYS_FILE": str(keys),
+        "GOSSIP_API_TOKENS": TOKEN,
+        "GOSSIP_TOKENS_FILE": str(tokens),
     }
-    assert len(shown) == len(shown | ours) == 6
+    assert len(shown) == len(shown | ours) == 8
     return shown | ours
+
+
+def root_client() -> Client:
+    client = Client(PORT)
+    client.token = TOKEN
+    return client
 
 
 class Tap:
@@ -148,7 +158,7 @@ def run(directory: Path) -> None:
             # the node detects the tampering.
             eventually(partial(spoil, meddler, fault, machines))
         eventually(lambda: ask(machines, encryption) == [["keys"] * 4] * 5)
-        machines[0].run(lambda: Client(PORT).set("after the faults", 1))
+        machines[0].run(lambda: root_client().set("after the faults", 1))
         eventually(lambda: all(ask(machines, lambda client: client.data("after"))))
         for address in ADDRESSES:
             knock(address)
@@ -168,7 +178,7 @@ def spoil(meddler: Meddler, fault: Callable[[bytes], list[bytes]], machines: lis
     def is_noticed() -> bool:
         # Only the next frame reveals a dropped one. An idle connection would be replaced before
         # that, perhaps by one that the first node opens, which bypasses the proxy.
-        machines[0].run(lambda: Client(PORT).set("traffic", 1))
+        machines[0].run(lambda: root_client().set("traffic", 1))
         return sum(ask(machines, undecrypted)) > before
 
     # Give up early, so that the caller has time to try another frame.
@@ -197,12 +207,12 @@ def start(stack: ExitStack, directory: Path) -> list[Machine]:
 
 def ask[T](machines: list[Machine], question: Callable[[Client], T]) -> list[T]:
     """Call `question` with a client on each node's own machine, and return the results."""
-    return [machine.run(lambda: question(Client(PORT))) for machine in machines]
+    return [machine.run(lambda: question(root_client())) for machine in machines]
 
 
 def share(machines: list[Machine]) -> None:
     """Publish a key, a tag and a message from each node, and wait until they reach every node."""
-    programs = [Program(f"http://127.0.0.1:{PORT}") for _ in machines]
+    programs = [Program(f"http://127.0.0.1:{PORT}", TOKEN) for _ in machines]
     pairs = list(zip(machines, programs, strict=True))
     with ExitStack() as stack:
         listeners = []
@@ -233,10 +243,11 @@ def undecrypted(client: Client) -> int:
 
 def knock(address: str) -> None:
     """Assert that the attacker can reach the health probe, but can't use the API or join."""
-    closed = "/", "/metrics", "/admin/", "/gossip/data", "/gossip/peers", "/gossip/events"
+    closed = "/", "/metrics", "/gossip/data", "/gossip/peers", "/gossip/events"
     for method, path, status in (
-        *(("GET", path, 403) for path in (*closed, "/gossip/export")),
-        ("PUT", "/gossip/data/k", 403),
+        *(("GET", path, 401) for path in (*closed, "/gossip/export")),
+        ("PUT", "/gossip/data/k", 401),
+        ("GET", "/admin/", 403),
         ("GET", "/healthz", 200),
     ):
         with closing(HTTPConnection(address, PORT, timeout=PROMPTLY)) as connection:

@@ -54,13 +54,14 @@ class Nginx:
         program: str,
         upstream: Sequence[int],
         edit: Callable[[str], str],
+        configuration: Path = CONFIGURATION,
     ) -> None:
         self.plain_port, self.port = free_ports(2)
         self.certificate = certified(NAME, directory)
         self._directory = directory
         self._program = program
         self._process: Process | None = None
-        (directory / "gossipnode.conf").write_text(edit(self._localised(upstream)))
+        (directory / "gossipnode.conf").write_text(edit(self._localised(configuration, upstream)))
         (directory / "nginx.conf").write_text(_MAIN.format(directory=directory))
 
     @property
@@ -91,9 +92,9 @@ class Nginx:
             raise RuntimeError(self.errors())
         return (self._directory / "pid").exists()
 
-    def _localised(self, upstream: Sequence[int]) -> str:
+    def _localised(self, configuration: Path, upstream: Sequence[int]) -> str:
         changed = []
-        for line in CONFIGURATION.read_text().splitlines():
+        for line in configuration.read_text().splitlines():
             head = line.split()
             if head[:1] == ["listen"]:
                 port = self.plain_port if line.strip(" ;").endswith("80") else self.port
@@ -112,14 +113,17 @@ class Nginx:
 
 @contextmanager
 def nginx(
-    upstream: Sequence[int], edit: Callable[[str], str] = str, program: str = ""
+    upstream: Sequence[int],
+    edit: Callable[[str], str] = str,
+    program: str = "",
+    configuration: Path = CONFIGURATION,
 ) -> Iterator[Nginx]:
     """Run a server during the block. Skips the test if nginx is missing."""
     program = program or system.program("nginx", path=f"{os.environ['PATH']}:/usr/sbin")
     with TemporaryDirectory(prefix="nginx-") as directory:
         # If the test runs as root, nginx's workers run as another user.
         Path(directory).chmod(0o755)
-        server = Nginx(Path(directory), program, upstream, edit)
+        server = Nginx(Path(directory), program, upstream, edit, configuration)
         try:
             server.start()
             yield server

@@ -33,7 +33,10 @@ def _bind(port: int) -> socket.socket | None:
         held = socket.socket(socket.AF_INET6)
         # Linux shares the port only between processes of one user, such as a server's workers.
         held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+        # Ignore closed connections while binding, but don't let other programs do so afterwards.
+        held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         held.bind(("::1", port))
+        held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 0)
     except OSError as error:
         if held:
             held.close()
@@ -42,7 +45,8 @@ def _bind(port: int) -> socket.socket | None:
         if is_taken and not (can_identify_users() and listener("::1", port) in {0, os.geteuid()}):
             detail = (
                 f"Another program has port {port} on ::1, so it can receive the tokens that clients"
-                " send to localhost. Find it with `ss -atnp`, stop it, and restart the node."
+                " send to localhost. Find it with `ss -atnp`, stop it, and restart the node a"
+                " minute later."
             )
             get_logger().warning("localhost_taken", detail=detail)
         return None

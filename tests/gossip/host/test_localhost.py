@@ -2,7 +2,7 @@
 
 import errno
 import socket
-import sys
+from pathlib import Path
 
 import pytest
 from structlog.testing import capture_logs
@@ -13,7 +13,11 @@ from gossip.host.launch import Role
 from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import Launch, NodeProcess
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="NOT TESTED: needs Linux")
+INTERFACES = Path("/proc/net/if_inet6")
+pytestmark = pytest.mark.skipif(
+    not INTERFACES.exists() or f"{1:032}" not in INTERFACES.read_text(),
+    reason="NOT TESTED: needs Linux with ::1",
+)
 
 API = {"GOSSIP_HTTP_ACCESS": "api"}
 
@@ -67,6 +71,15 @@ def test_real_node_holds_port_without_listening(tmp_path, launch):
 def test_port_stays_free_if_server_may_need_it(reserve, role, environ):
     assert reserve(role, **environ) == []
     assert is_free(reserve.port)
+
+
+def test_closed_connection_of_earlier_listener_does_not_prevent_binding(reserve):
+    address = "::1", reserve.port
+    with socket.create_server(address, family=socket.AF_INET6) as server:
+        with socket.create_connection(address):
+            server.accept()[0].close()
+    assert reserve() == []
+    assert not is_free(reserve.port)
 
 
 def test_second_process_of_same_user_does_not_warn(reserve):

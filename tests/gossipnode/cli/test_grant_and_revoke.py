@@ -1,5 +1,7 @@
 """`gossipnode grant` and `revoke`, and the options that they share with `token`."""
 
+import fcntl
+import os
 import tomllib
 from concurrent.futures import ThreadPoolExecutor
 from hashlib import sha256
@@ -10,7 +12,6 @@ from django.core.management import CommandError, call_command
 
 from gossip.conf.followed_files import POLL_INTERVAL
 from gossip.conf.tokens import TokensFile
-from gossip.management import tokens
 from tests.support.child_process import checkout_environment, run_command
 from tests.support.clients.api_tokens import table
 from tests.support.clients.cli_process import COMMAND, Script
@@ -88,7 +89,7 @@ def test_grant_reports_empty_prefix(file):
 
 def test_concurrent_grants_keep_every_token(file):
     with ThreadPoolExecutor(8) as pool:
-        made = list(pool.map(lambda number: tokens.grant(file, f"n{number}", {}), range(16)))
+        made = list(pool.map(lambda number: gossip("grant", f"n{number}")[0].strip(), range(16)))
     assert all(sha256(token.encode()).hexdigest() in file.read_text() for token in made)
 
 
@@ -128,6 +129,11 @@ def test_command_returns_only_after_node_has_applied_change(file, monkeypatch, a
     def poll_for(seconds):
         for _ in range(int(seconds / POLL_INTERVAL)):
             node.poll()
+        # Another command's change would make the node start its wait again.
+        directory = os.open(file.parent, os.O_RDONLY)
+        with pytest.raises(BlockingIOError):
+            fcntl.flock(directory, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        os.close(directory)
 
     monkeypatch.setattr("gossip.management.commands.gossip.time.sleep", poll_for)
     token = gossip(*arguments)[0].strip()

@@ -181,3 +181,10 @@ def test_root_uses_real_node_and_exec_program_has_no_token(tmp_path):
         assert "PATH=" in variables
         assert TOKEN not in variables
     assert "isn't listening" in command("get", "a", status=ExitCode.UNREACHABLE).stderr
+
+
+@pytest.mark.parametrize("line", ["forget node3", "import keys.json"])
+def test_other_user_is_sent_to_root_if_no_scoped_token_suffices(server, tmp_path, line):
+    node_env.SETTINGS.unlink()
+    (tmp_path / "keys.json").write_text('{"a": 1}')
+    assert failure(line).endswith("Run this command as root.")

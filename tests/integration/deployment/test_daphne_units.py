@@ -16,7 +16,7 @@ from websockets.sync.client import connect
 
 from tests.integration.deployment.installer_sandbox import SETTINGS, sandbox
 from tests.integration.deployment.strangers import READS, assert_cannot_join
-from tests.integration.deployment.systemd_units import FILES, load_unit
+from tests.integration.deployment.systemd_units import FILES, assignments, load_unit
 from tests.support.child_process import (
     ROOT,
     BackgroundProcess,
@@ -59,9 +59,13 @@ class Server(ExitStack):
             "/opt/gossipnode": str(ROOT),
             "/var/lib/gossipnode": str(self.directory / "state"),
             "/etc/gossipnode/cluster.keys": str(directory / "cluster.keys"),
+            "/etc/gossipnode/tokens.toml": str(self.directory / "tokens.toml"),
             "unix:///run/gossipnode/redis.sock": "redis://localhost:6379/0",
         }
         self.node_env = self.localize(node_env)
+        (self.directory / "tokens.toml").touch()
+        self.client = Client(3001)
+        self.client.token = assignments(node_env).get("GOSSIP_API_TOKENS", "")
         self.processes = {}
         self.redis = Valkey(self.directory)
         self.redis.port = 6379
@@ -85,7 +89,7 @@ class Server(ExitStack):
                 if process.child.poll() is not None:
                     pytest.fail(f"{name} has exited:\n{process.text}")
             try:
-                return question(Client(3001))
+                return question(self.client)
             except OSError:
                 return None
 
@@ -189,10 +193,11 @@ def assert_closed(server):
     url = f"http://{server.address}:3001"
     with httpx2.Client(base_url=url, trust_env=False, timeout=DEADLINE) as stranger:
         assert stranger.get("/readyz").status_code == 200
-        paths = *READS, "/metrics", "/admin/login/"
-        assert {path: stranger.get(path).status_code for path in paths} == dict.fromkeys(paths, 403)
-        assert stranger.post("/gossip/data", json={"key": "k", "value": 1}).status_code == 403
-        assert stranger.delete("/gossip/data/banner").status_code == 403
+        paths = *READS, "/metrics"
+        assert {path: stranger.get(path).status_code for path in paths} == dict.fromkeys(paths, 401)
+        assert stranger.get("/admin/login/").status_code == 403
+        assert stranger.post("/gossip/data", json={"key": "k", "value": 1}).status_code == 401
+        assert stranger.delete("/gossip/data/banner").status_code == 401
     with connect(f"ws://{server.address}:3001/ws", proxy=None, open_timeout=DEADLINE) as connection:
         assert_cannot_join(Peer(connection, "stranger"))
 

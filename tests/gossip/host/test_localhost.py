@@ -75,9 +75,9 @@ def test_port_stays_free_if_server_may_need_it(reserve, role, environ):
 
 def test_closed_connection_of_earlier_listener_does_not_prevent_binding(reserve):
     address = "::1", reserve.port
-    with socket.create_server(address, family=socket.AF_INET6) as server:
-        with socket.create_connection(address):
-            server.accept()[0].close()
+    server = socket.create_server(address, family=socket.AF_INET6)
+    with server, socket.create_connection(address):
+        server.accept()[0].close()
     assert reserve() == []
     assert not is_free(reserve.port)
 

@@ -100,9 +100,10 @@ prove-upgrade: venv-dev ## Test rolling upgrades of up to 80 real nodes from the
 
 # The hosts install a clone of HEAD, so commit your changes first.
 HOSTS := build/hosts
-prove-install: venv-dev git ip debootstrap systemd-nspawn ## Install, break and upgrade three hosts with real systemd (as root)
-	@test -e $(HOSTS)/image/etc/pip.conf || sh tests/long/install/hosts.sh $(HOSTS) image
-	@$(CLEAN) $(BIN)/python -m pytest -v -x -p no:schemathesis tests/long/install/prove_install.py $(ARGS)
+prove-install: venv-dev git ip debootstrap systemd-nspawn ## Install, break and upgrade hosts with real systemd (as root)
+	@test $(HOSTS)/image/etc/pip.conf -nt tests/long/install/hosts.sh || \
+		{ rm -rf $(HOSTS)/image; sh tests/long/install/hosts.sh $(HOSTS) image; }
+	@$(CLEAN) $(BIN)/python -m pytest -v -x -p no:schemathesis $(wildcard tests/long/install/prove_*.py) $(ARGS)
 
 prove-detector: venv-dev ## Check that hours of packet loss don't cause a live member to be removed
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_detector $(ARGS)

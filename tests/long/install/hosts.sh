@@ -18,7 +18,7 @@
 # The bridge, the network namespaces and the hosts' disks (overlays in memory) live in the namespaces
 # of one `sleep` process, and disappear with it. Each host also gets a cgroup, which `down` removes.
 set -eu
-CACHED='git curl make sudo redis-server'
+CACHED='git curl make sudo redis-server nginx openssl'
 [ $# -ge 2 ] || { sed -n '2,/^set/s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 mkdir -p "$1/shared"
 dir=$(realpath "$1") action=$2

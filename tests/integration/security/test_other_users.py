@@ -139,7 +139,7 @@ def test_node_refuses_to_dial_other_user(tmp_path):
         peers = {"GOSSIP_BOOTSTRAP_PEERS": f"ws://127.0.0.1:{peer.port}/ws"}
         with serving("rungossip", tmp_path, python, **peers) as (process, port, _):
             eventually(lambda: f"it runs as the user {OTHER}" in process.text)
-            assert "visitors of any proxy" in process.text
+            assert "Give both nodes the same key" in process.text
             # Health reasons name peers, so another user sees only their kind.
             assert read(port, "/readyz").status == 503
             for probe in "/readyz", "/gossip/health":

@@ -68,7 +68,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "scaled": {"host"},
     "gossip": {"host", "utils"},
     "client": {"utils"},
-    "installer": set(),
+    "installer": {"conf", "core", "host", "transport", "utils"},
     "cli": {"client", "conf", "core", "formats", "installer", "management", "transfer", "utils"},
 }
 """Maps each layer to the layers that it may import.

@@ -1,8 +1,8 @@
 """Runs `make install` on a disposable view of this machine.
 
-The sandbox has its own network, and overlays in memory on every directory that the script changes.
-Stand-ins take the place of systemd, apt and pip, and record their arguments. `make prove-install`
-runs the script with the real ones.
+The sandbox has its own network, and overlays in memory on the directories the installer changes.
+Stand-ins take the place of systemd, apt and pip, and record their arguments. No node starts, and
+the installer is told that it is ready. `make prove-install` runs the installer with the real ones.
 """
 
 import sys
@@ -41,13 +41,17 @@ site=$(echo .venv/lib/*/site-packages)
 echo "$3" > $site/tests.pth
 echo 'import sys; print("pip", *sys.argv[1:], file=open("/run/calls", "a"))' > $site/pip.py
 mkdir -p /run/systemd/system /run/bin /etc/systemd/system/multi-user.target.wants
-for name in apt-get curl journalctl redis-server setpriv sleep systemctl \
-    systemd-run systemd-sysusers; do
+for name in apt-get journalctl redis-server setpriv systemctl systemd-run systemd-sysusers; do
     printf '#!/bin/sh\\necho "%s $*" >> /run/calls\\n' $name > /run/bin/$name
 done
 chmod +x /run/bin/*
-echo 'cat /run/readyz' >> /run/bin/curl
-echo '{"success":true,"ready":true}' > /run/readyz
+cat > $site/sitecustomize.py << END
+import sys
+if sys.orig_argv[-1] == "install":
+    sys.path.append("/opt/gossipnode")
+    from gossipnode.installer import readiness
+    readiness.ask = lambda *_: readiness.READY
+END
 echo 'id gossipnode > /dev/null 2>&1 || useradd --system gossipnode' >> /run/bin/systemd-sysusers
 echo "$4" > /run/cluster.keys
 """
@@ -76,7 +80,7 @@ class Sandbox:
     def reset(self) -> None:
         """Remove everything that an installation or a test has added."""
         self.run(
-            "rm -rf /etc/gossipnode /var/lib/gossipnode /usr/local/bin/gossipnode*;"
+            "rm -rf /etc/gossipnode /var/lib/gossipnode /usr/local/*/gossipnode*;"
             " find /etc/systemd/system -name 'gossipnode*' -prune -exec rm -r {} +; : > /run/calls"
         )
 
@@ -84,7 +88,7 @@ class Sandbox:
 @contextmanager
 def sandbox() -> Iterator[Sandbox]:
     skip_without_own_network()
-    for name in "git", "make", "ss":
+    for name in "git", "make", "ip":
         program(name)
     with BackgroundProcess(["unshare", "--mount", "--net", "sh", "-ec", _MOUNTS]) as holder:
         holder.wait_for("The sandbox is ready.")

@@ -1,4 +1,4 @@
-"""Tests the refusals of `make install`, and the files that it writes."""
+"""Tests the files that `make install` writes, and the refusals that depend on a real machine."""
 
 import pytest
 
@@ -12,7 +12,7 @@ pytestmark = pytest.mark.full
 INSTALL = "make install ADDRESS=10.0.0.1 PEERS=10.0.0.1,node2 KEYS=/run/cluster.keys"
 UNITS = "/etc/systemd/system"
 OWN_REDIS = "unix:///run/gossipnode/redis.sock"
-SPLIT = "gossipnode-worker@1.service gossipnode-daphne@3001.service"
+SPLIT = "gossipnode-daphne@3001.service gossipnode-redis.service gossipnode-worker@1.service"
 WRITTEN = {
     "GOSSIP_PUBLIC_URL": "ws://10.0.0.1:3001/ws",
     "GOSSIP_BOOTSTRAP_PEERS": "ws://10.0.0.1:3001/ws,ws://node2:3001/ws",
@@ -69,26 +69,26 @@ def with_undo(change, undo):
     ("command", "message"),
     [
         ("runuser -u nobody -- make install", "as root. To install only the Python package"),
-        (with_undo("rmdir /run/systemd/system", "mkdir /run/systemd/system"), "run systemd"),
-        ("cp -r --parents Makefile docs /run; cd /run; make install", "Clone it there"),
+        (with_undo("rmdir /run/systemd/system", "mkdir /run/systemd/system"), "has no systemd"),
+        (
+            "cp -r Makefile gossip* /run; make -C /run install PYTHON=$PWD/.venv/bin/python",
+            "Clone it there",
+        ),
         (with_undo("chown nobody .", "chown root ."), "root must own it"),
         (with_undo("chmod o= docs/deployment/node.env", "chmod -R o+rX docs"), "chmod -R go+rX"),
-        (with_undo("mv .venv away", "mv away .venv") + " PYTHON=none", "Install Python 3.15"),
         (
             with_undo("echo false >> /run/bin/systemd-run", "sed -i 3d /run/bin/systemd-run"),
-            "is older than 3.15, or the node's user can't run it",
+            "The node's user can't run",
         ),
-        ("make install", "Run: make install ADDRESS="),
-        (f"{INSTALL} KEYS=", "Run: make install ADDRESS="),
         (f"{INSTALL} KEYS=missing", "/opt/gossipnode/missing doesn't exist"),
-        (f"{INSTALL} KEYS=Makefile", "Makefile has no cluster key"),
-        (f"echo gossipkey_{'A' * 48} > /run/bad; {INSTALL} KEYS=/run/bad", "damaged key"),
-        (f"{INSTALL} TOKENS=missing", "/opt/gossipnode/missing doesn't exist"),
-        (f"{INSTALL} TOKENS=Makefile", "Makefile isn't a token file"),
-        (f"{INSTALL} LAYOUT=split", "LAYOUT must be"),
-        (f"{INSTALL} PEERS=10.0.0.2:3001", "without a port"),
+        (
+            f"echo gossipkey_{'A' * 48} > /run/bad; {INSTALL} KEYS=/run/bad",
+            "/run/bad can't be used",
+        ),
+        (f"{INSTALL} TOKENS=Makefile", "Makefile can't be used"),
         (f"{INSTALL} PEERS=10.0.0.1, 10.0.0.2", "without spaces"),
-        (f"{INSTALL} ADDRESS=localhost", "can't reach this one at localhost"),
+        (f"{INSTALL} PORT=3005", "doesn't take PORT"),
+        (f"{INSTALL} GOSSIP_REGION=eu", "doesn't take GOSSIP_REGION"),
         (f"{INSTALL} ADDRESS=10.0.0.7", "can't reach this one at 10.0.0.7"),
         (f"{enable('gossipnode-daphne@3001')}{INSTALL} LAYOUT=single", "Disable them first"),
         (enable("gossipnode", "gossipnode-daphne@3001") + INSTALL, "compete for port 3001"),
@@ -109,12 +109,9 @@ def test_refuses_machine_or_arguments(machine, command, message):
 @pytest.mark.parametrize(
     ("text", "command", "message"),
     [
-        (BY_HAND, f"{INSTALL} ADDRESS=10.0.0.2", "has another ADDRESS or PEERS"),
-        (BY_HAND, f"{INSTALL} PEERS=node3", "has another ADDRESS or PEERS"),
-        (BY_HAND, "make install", "cluster.keys is missing"),
         ("\ufeff" + BY_HAND, INSTALL, "byte order mark"),
         (BY_HAND + "DATABASE_URL=postgres://db/a?b=c&d=e\n", INSTALL, "Write line 5"),
-        (BY_HAND + "GOSSIP_TLS_CERT_FILE=/etc/node.pem\n", INSTALL, "Add LAYOUT=single"),
+        (BY_HAND + "GOSSIP_INTERVAL=2s\n", INSTALL, "GOSSIP_INTERVAL"),
     ],
 )
 def test_refuses_settings(machine, text, command, message):
@@ -128,7 +125,9 @@ def test_installs_split_node_and_keeps_its_key(machine):
     assert machine.run("stat -c '%a %U:%G' /etc/gossipnode/*") == (
         "640 root:gossipnode\n" * 2 + "644 root:gossipnode\n"
     )
-    assert f"--now gossipnode-redis.service {SPLIT}\n" in machine.path("/run/calls").read_text()
+    assert (
+        f"reenable --quiet {SPLIT} gossipnode.service\n" in machine.path("/run/calls").read_text()
+    )
     machine.path("/run/other").write_text(write_key(new_key()))
     assert_refuses(machine, "make install KEYS=/run/other", "differs from /run/other")
     assert_refuses(machine, "make clean", "nothing was deleted")
@@ -138,7 +137,7 @@ def test_installs_single_process_on_ipv6(machine):
     machine.run(f"{INSTALL} ADDRESS=fd00::1 LAYOUT=single")
     ipv6 = {"GOSSIP_PUBLIC_URL": "ws://[fd00::1]:3001/ws", "HOST": "::"}
     assert settings_of(machine) == CLOSED | ipv6
-    assert "--now gossipnode.service\n" in machine.path("/run/calls").read_text()
+    assert "reenable --quiet gossipnode.service\n" in machine.path("/run/calls").read_text()
 
 
 def test_accepts_files_as_editors_save_them(machine):
@@ -148,9 +147,8 @@ def test_accepts_files_as_editors_save_them(machine):
     assert settings_of(machine) == CLOSED | {"GOSSIP_REDIS_URL": OWN_REDIS}
 
 
-def test_upgrade_replaces_redis_of_recipe_and_reports_only_edited_units(machine):
-    old = BY_HAND + "GOSSIP_REDIS_URL='redis://localhost:6379/0'\n"
-    write_settings(machine, old)
+def test_upgrade_keeps_units_and_reports_only_edited_units(machine):
+    write_settings(machine, f"{BY_HAND}GOSSIP_REDIS_URL='{OWN_REDIS}'\n")
     output = machine.run(f"""
         cp /run/cluster.keys /etc/gossipnode; {enable("gossipnode-worker@a", "gossipnode-web@3002")}
         echo '# An earlier release' | tee {UNITS}/gossipnode.service | git hash-object -w --stdin
@@ -161,9 +159,10 @@ def test_upgrade_replaces_redis_of_recipe_and_reports_only_edited_units(machine)
     assert "systemctl edit gossipnode-web@.service" in output
     assert machine.path(f"{UNITS}/gossipnode-web@.service.before").read_text() == "# Edited\n"
     assert settings_of(machine) == CLOSED | {"GOSSIP_REDIS_URL": OWN_REDIS}
-    assert machine.path(f"{SETTINGS}.before").read_text().startswith(old)
     units = "gossipnode-redis.service gossipnode-web@3002.service gossipnode-worker@a.service"
-    assert f"--now {units}\n" in machine.path("/run/calls").read_text()
+    assert (
+        f"reenable --quiet {units} gossipnode.service\n" in machine.path("/run/calls").read_text()
+    )
 
 
 @pytest.mark.parametrize("enabled", ["", enable("gossipnode")])
@@ -171,31 +170,8 @@ def test_installs_driver_and_migrates_postgresql_before_node_starts(machine, ena
     write_settings(machine, BY_HAND + "DATABASE_URL='postgres://gossip@localhost/gossip'\n")
     machine.run(enabled + INSTALL)
     calls = machine.path("/run/calls").read_text()
-    steps = "-r requirements-postgres.txt\n", "manage.py migrate", "systemctl enable"
+    steps = "-r requirements-postgres.txt\n", "manage.py migrate", "systemctl start"
     assert sorted(steps, key=calls.index) == list(steps)
-
-
-@pytest.mark.parametrize(
-    ("lines", "has_identity", "added"),
-    [
-        ("", False, {"GOSSIP_API_TOKENS", "GOSSIP_TOKENS_FILE", "GOSSIP_HTTP_ACCESS"}),
-        ("GOSSIP_HTTP_ACCESS=open\nGOSSIP_API_TOKENS=mine\n", False, {"GOSSIP_TOKENS_FILE"}),
-        ("GOSSIP_HTTP_ACCESS=local\n", False, set()),
-        ("GOSSIP_HTTP_ACCESS=local\n", True, set()),
-        ("", True, set()),
-        ("GOSSIP_HTTP_ACCESS=api\n", True, {"GOSSIP_API_TOKENS", "GOSSIP_TOKENS_FILE"}),
-        ("GOSSIP_READ_TOKENS=mine\n", True, {"GOSSIP_API_TOKENS", "GOSSIP_TOKENS_FILE"}),
-    ],
-)
-def test_adds_tokens_only_if_no_program_is_locked_out(machine, lines, has_identity, added):
-    write_settings(machine, BY_HAND + lines)
-    if has_identity:
-        machine.run("mkdir /var/lib/gossipnode; touch /var/lib/gossipnode/identity.pem")
-    output = machine.run(f"{INSTALL} LAYOUT=single")
-    before, after = assignments(BY_HAND + lines), assignments(machine.path(SETTINGS).read_text())
-    assert after.keys() - before.keys() == added
-    assert before.items() <= after.items()
-    assert ("can read and write all keys" in output) == ("local" in lines)
 
 
 def test_tokens_fill_only_empty_file(machine):
@@ -205,3 +181,16 @@ def test_tokens_fill_only_empty_file(machine):
     assert machine.path(TOKENS).read_text() == table("shop", "")
     machine.run(": > /run/calls")
     assert_refuses(machine, "make install TOKENS=/run/other", "differs from /run/other")
+
+
+def test_purge_empties_directories_but_keeps_mounts_and_targets_of_links(machine):
+    output = machine.run(f"""
+        {INSTALL}; cp -a .venv /run/venv; trap 'mv /run/venv .venv' EXIT
+        mkdir -p /run/disk /var/lib/gossipnode/a/disk; touch /run/disk/file /var/lib/gossipnode/a/b
+        mount --bind /run/disk /var/lib/gossipnode/a/disk; ln -s /run/disk /etc/gossipnode/link
+        make uninstall PURGE=yes; umount /var/lib/gossipnode/a/disk
+        test ! -e .venv; test -e /run/disk/file; id gossipnode
+    """)
+    assert "left:\n  /var/lib/gossipnode\n  The user" in output
+    found = machine.run("find /etc /usr/local /var/lib -maxdepth 4 -path '*gossipnode*' ! -type d")
+    assert found == ""

@@ -1,0 +1,69 @@
+"""The steps of `gossipnode.service`, which only systemd runs.
+
+In a split node, that unit runs no part of the node. It wants the units of the processes, and they
+are `PartOf` it, so they start and stop with it. It ends when one of them does, so that its status
+shows the failure. The processes' units want it too, so it starts again when they do.
+"""
+
+import os
+import subprocess
+import time
+from pathlib import Path
+from typing import Final
+
+from gossipnode.installer import Refusal, node_env, readiness, systemd
+from gossipnode.installer.machine import Machine
+from gossipnode.installer.manage import as_node_user, environment
+from gossipnode.installer.places import CHECKOUT, PYTHON, REDIS, SERVICE
+
+PATIENCE: Final = 120.0
+"""Seconds after which a start succeeds although the node isn't ready. A failure would kill it."""
+
+
+def wait() -> None:
+    """Return when the node is ready or waits for its peers. Raise `Refusal` if a process exits."""
+    # systemd sets this variable only for a single process, whose unit already has a main process.
+    main = os.environ.get("MAINPID")
+    units = [SERVICE] if main else systemd.enabled()
+    if units in ([], [REDIS]):
+        raise Refusal(f"The node has no enabled process. Run: make -C {CHECKOUT} install")
+    settings, deadline = node_env.read(), time.monotonic() + PATIENCE
+    while time.monotonic() < deadline:
+        answer = readiness.ask(units, settings)
+        if not main:
+            _require_running(units)
+        elif not Path("/proc", main).exists():
+            raise Refusal("The node has exited.")
+        if readiness.READY in answer or readiness.WAITS in answer:
+            return
+        time.sleep(0.25)
+
+
+def _require_running(units: list[str]) -> None:
+    for unit in units:
+        state = systemd.show(unit, "ActiveState", "Job")
+        # A unit with a job is being restarted by the operator.
+        if state["ActiveState"] != "active" and not state["Job"]:
+            raise Refusal(f"{unit} has exited:\n{systemd.log(unit, '--lines=4')}".strip())
+
+
+def reload() -> None:
+    """Restart the node if its settings are valid."""
+    units = Machine().processes()
+    # Only a web process has to be able to serve clients, so prefer its variables.
+    unit = next(filter(systemd.has_port, units), units[0] if units else SERVICE)
+    role = "web" if systemd.has_port(unit) else "worker"
+    command = as_node_user([str(PYTHON), "-m", "gossipnode.installer.check", role])
+    env = environment(systemd.variables(unit, node_env.read()))
+    if subprocess.run(command, env=env, cwd=CHECKOUT, check=False).returncode:  # noqa: S603
+        raise Refusal("The node keeps running with its old settings.")
+    # The restart takes over the job of `systemctl reload`, which therefore waits for it.
+    systemd.run("systemctl", "restart", "--no-block", SERVICE)
+
+
+def stop() -> None:
+    """Wait for the processes to end, which `systemctl stop` wouldn't do by itself."""
+    # This also runs when one process has exited, and the others must then keep running.
+    if "stop" in systemd.output("systemctl", "list-jobs", "--no-legend", SERVICE).split():
+        for units in "gossipnode-*@*.service", REDIS:
+            systemd.run("systemctl", "stop", "--job-mode=ignore-dependencies", units)

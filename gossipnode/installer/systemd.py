@@ -1,0 +1,62 @@
+"""Asks systemd about the node's units. These calls also work on a machine without D-Bus."""
+
+import re
+import shlex
+import subprocess
+from collections.abc import Mapping
+
+from gossipnode.installer.places import DATA, SERVICE, UNITS
+
+
+def output(*command: object) -> str:
+    """Return the standard output of a command, even if it fails."""
+    done = subprocess.run(list(map(str, command)), capture_output=True, check=False)  # noqa: S603
+    return done.stdout.decode(errors="replace")
+
+
+def run(*command: object) -> None:
+    """Run a command, or raise `CalledProcessError`."""
+    subprocess.run(list(map(str, command)), check=True)  # noqa: S603
+
+
+def show(unit: str, *names: str) -> dict[str, str]:
+    """Return these properties of a unit."""
+    lines = output("systemctl", "show", f"--property={','.join(names)}", unit).splitlines()
+    return dict.fromkeys(names, "") | dict(line.split("=", 1) for line in lines)
+
+
+def enabled(by: str = SERVICE) -> list[str]:
+    """Return the node's units that start with the unit `by`."""
+    return sorted(link.name for link in UNITS.glob(f"{by}.wants/gossipnode*.service"))
+
+
+def running() -> list[str]:
+    """Return the node's units that are running, or are being restarted."""
+    options = "--plain", "--no-legend", "--state=active,activating,reloading"
+    listed = output("systemctl", "list-units", *options, "gossipnode*.service")
+    return [line.split()[0] for line in listed.splitlines()]
+
+
+def has_port(unit: str) -> bool:
+    """Return True if the unit runs a web process. `SERVICE` does so only in a single process."""
+    return bool(re.match(r"gossipnode(\.|-(daphne|web)@)", unit))
+
+
+def variables(unit: str, settings: Mapping[str, str]) -> dict[str, str]:
+    """Return the variables of a unit's process, including those from the operator's drop-ins."""
+    words = shlex.split(show(unit, "Environment")["Environment"])
+    return with_defaults(unit, dict(word.split("=", 1) for word in words) | dict(settings))
+
+
+def with_defaults(unit: str, given: Mapping[str, str]) -> dict[str, str]:
+    """Add the variables that the unit's file sets, because it may not be installed yet."""
+    port = re.search(r"@(\d+)\.", unit) if has_port(unit) else None
+    defaults = {"GOSSIP_DATA_DIR": str(DATA), "PORT": port[1] if port else "3001"}
+    return dict(given) | {name: given.get(name) or value for name, value in defaults.items()}
+
+
+def log(unit: str, *options: str) -> str:
+    """Return what the processes of the units that match a pattern have printed."""
+    output("journalctl", "--sync")
+    only_processes = "_TRANSPORT=stdout"
+    return output("journalctl", "--quiet", "--output=cat", "--unit", unit, *options, only_processes)

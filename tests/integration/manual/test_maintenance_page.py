@@ -21,15 +21,13 @@ from tests.support.network.ports import free_port, free_ports
 from tests.support.nodes.cluster import Cluster, with_key
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.servers.prometheus import Prometheus, configured
-from tests.support.system import program
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
 PAGE = "docs/operating/maintenance.md"
 COMMANDS = commands(PAGE)
-MAINTENANCE, MOVE, COMPARISON = COMMANDS[:6], COMMANDS[6:-1], COMMANDS[-1]
-UNITS = "gossipnode-worker@1 gossipnode-daphne@3001"
+MAINTENANCE, MOVE, COMPARISON = COMMANDS[:5], COMMANDS[5:-1], COMMANDS[-1]
 TOKEN = "a-token-that-can-read-all-keys"
 
 
@@ -78,11 +76,9 @@ def run_on(shell: ManualShell, node: NodeProcess, *typed: Command) -> None:
     shell.ports = {"3001": node.port}
     shell.execute("export GOSSIP_URL=http://localhost:3001")
     for command in typed:
-        if command.text == f"systemctl enable --now gossipnode-redis {UNITS}":
-            node.start()
-        elif command.text == "make install":
+        if command.text in {"systemctl enable --now gossipnode", "make install"}:
             node.bring_up()
-        elif command.text == f"systemctl disable --now {UNITS}":
+        elif command.text == "systemctl disable --now gossipnode":
             assert node.stop() == 0
         else:
             assert "systemctl" not in command.text
@@ -111,7 +107,6 @@ def members(node: NodeProcess, status: str) -> dict[str, str]:
 
 
 def test_node_leaves_without_alerts_and_catches_up(shell: ManualShell, tmp_path: Path) -> None:
-    program("curl")
     stop, check, forget, *start = MAINTENANCE
     with safe_cluster(tmp_path, 3, GOSSIP_CLEANUP_TIMEOUT="15000") as cluster:
         first, second, third = cluster
@@ -154,7 +149,6 @@ def test_last_running_node_is_isolated_and_fires_trouble_alert(tmp_path: Path) -
 def test_moved_node_keeps_id_and_keys_at_new_address(
     shell: ManualShell, tmp_path: Path, database: dict[str, str]
 ) -> None:
-    program("curl")
     stop, archive, rename, unpack, *start = MOVE
     cluster = safe_cluster(tmp_path, 3)
     first, second, old = cluster

@@ -4,7 +4,7 @@ import os
 import sys
 from subprocess import CalledProcessError
 
-from gossipnode.installer import Refusal, node_env
+from gossipnode.installer import Refusal, node_env, systemd
 lazy from gossipnode.installer import arguments, install, manage, plan, service, uninstall
 lazy from gossipnode.installer.machine import Machine
 
@@ -30,4 +30,5 @@ if __name__ == "__main__":
     try:
         main(*sys.argv[1:])
     except (Refusal, OSError, CalledProcessError) as error:
+        systemd.set_status(str(error))
         sys.exit(f"gossipnode: {error}")

@@ -2,7 +2,7 @@
 
 In a split node, that unit runs no part of the node. It wants the units of the processes, and they
 are `PartOf` it, so they start and stop with it. It ends when one of them does, so that its status
-shows the failure. The processes' units want it too, so it starts again when they do.
+shows the failure. Each process starts it again, so it recovers when they do.
 """
 
 import os
@@ -33,18 +33,29 @@ def wait() -> None:
         if not main:
             _require_running(units)
         elif not Path("/proc", main).exists():
-            raise Refusal("The node has exited.")
+            raise Refusal(f"The node has exited:\n{_last_output(SERVICE)}")
         if readiness.READY in answer or readiness.WAITS in answer:
             return
         time.sleep(0.25)
 
 
 def _require_running(units: list[str]) -> None:
-    for unit in units:
-        state = systemd.show(unit, "ActiveState", "Job")
-        # A unit with a job is being restarted by the operator.
-        if state["ActiveState"] != "active" and not state["Job"]:
-            raise Refusal(f"{unit} has exited:\n{systemd.log(unit, '--lines=4')}".strip())
+    for unit in filter(_is_down, units):
+        output = _last_output(unit)
+        # Look again, because a process that has started meanwhile won't start this unit again.
+        if _is_down(unit):
+            raise Refusal(f"{unit} isn't running:\n{output}")
+
+
+def _is_down(unit: str) -> bool:
+    state = systemd.show(unit, "ActiveState", "Job")
+    # A unit with a job is being restarted.
+    return state["ActiveState"] != "active" and not state["Job"]
+
+
+def _last_output(unit: str) -> str:
+    invocation = systemd.show(unit, "InvocationID")["InvocationID"]
+    return systemd.log(unit, "--lines=4", f"_SYSTEMD_INVOCATION_ID={invocation}").strip()
 
 
 def reload() -> None:

@@ -1,7 +1,9 @@
 """Asks systemd about the node's units. These calls also work on a machine without D-Bus."""
 
+import os
 import re
 import shlex
+import socket
 import subprocess
 from collections.abc import Mapping
 
@@ -23,6 +25,14 @@ def show(unit: str, *names: str) -> dict[str, str]:
     """Return these properties of a unit."""
     lines = output("systemctl", "show", f"--property={','.join(names)}", unit).splitlines()
     return dict.fromkeys(names, "") | dict(line.split("=", 1) for line in lines)
+
+
+def set_status(text: str) -> None:
+    """Show a text in `systemctl status`, which omits the log of a unit that waits to restart."""
+    if address := os.environ.get("NOTIFY_SOCKET"):
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+            # systemd ignores a message of more than 4,096 bytes.
+            manager.sendto(f"STATUS={' '.join(text.split())[-1000:]}".encode(), address)
 
 
 def enabled(by: str = SERVICE) -> list[str]:

@@ -17,7 +17,7 @@ ACTIVE = {"ActiveState": "active", "Job": ""}
 
 @pytest.fixture
 def wait(monkeypatch):
-    def wait(answers, worker=ACTIVE, units=(*SPLIT, REDIS)):
+    def wait(answers, worker=ACTIVE, units=(*SPLIT, REDIS), output="The last words of {}".format):
         """Wait with a clock that gains a second at each look, and return the unused answers."""
         answers, clock = iter(answers), count()
         monkeypatch.setattr(service.time, "monotonic", lambda: next(clock))
@@ -28,7 +28,7 @@ def wait(monkeypatch):
         monkeypatch.setattr(
             systemd, "show", lambda unit, *_: worker if "worker" in unit else ACTIVE
         )
-        monkeypatch.setattr(systemd, "log", lambda unit, *_: f"The last words of {unit}")
+        monkeypatch.setattr(service, "_last_output", output)
         service.wait()
         return list(answers)
 
@@ -54,6 +54,21 @@ def test_start_waits_for_process_that_operator_restarts(wait):
     assert wait(["", readiness.READY], {"ActiveState": "deactivating", "Job": "7"}) == []
 
 
+def test_start_succeeds_if_process_restarts_while_log_is_read(wait):
+    worker = {"ActiveState": "activating", "Job": ""}
+    assert wait([readiness.READY], worker, output=lambda _: worker.update(ACTIVE)) == []
+
+
+def test_reason_for_failure_is_sent_to_systemd_as_one_line(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("NOTIFY_SOCKET", "notify")
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind("notify")
+        systemd.set_status("The node has exited:\nPORT is invalid.")
+        message = manager.recv(4096, socket.MSG_DONTWAIT)
+    assert message == b"STATUS=The node has exited: PORT is invalid."
+
+
 def test_start_without_enabled_process_fails(wait):
     with pytest.raises(Refusal, match="no enabled process"):
         wait([], units=[REDIS])
@@ -61,7 +76,7 @@ def test_start_without_enabled_process_fails(wait):
 
 def test_start_of_single_process_fails_when_it_has_exited(wait, monkeypatch):
     monkeypatch.setenv("MAINPID", str(2**22 + 1))
-    with pytest.raises(Refusal, match="has exited"):
+    with pytest.raises(Refusal, match="has exited:\nThe last words"):
         wait([""])
 
 

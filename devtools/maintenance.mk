@@ -99,11 +99,13 @@ prove-upgrade: venv-dev ## Test rolling upgrades of up to 80 real nodes from the
 	@$(CLEAN) $(BIN)/python -m tests.compatibility.interop.prove_upgrade $(ARGS)
 
 # The hosts install a clone of HEAD, so commit your changes first.
-HOSTS := build/hosts
+# With DEBIAN=trixie, they run Debian 13 without D-Bus.
+DEBIAN ?= bookworm
+HOSTS := build/hosts/$(DEBIAN)
 prove-install: venv-dev git ip debootstrap systemd-nspawn ## Install, break and upgrade hosts with real systemd (as root)
 	@test $(HOSTS)/image/etc/pip.conf -nt tests/long/install/hosts.sh || \
-		{ rm -rf $(HOSTS)/image; sh tests/long/install/hosts.sh $(HOSTS) image; }
-	@$(CLEAN) $(BIN)/python -m pytest -v -x -p no:schemathesis $(wildcard tests/long/install/prove_*.py) $(ARGS)
+		{ rm -rf $(HOSTS)/image; sh tests/long/install/hosts.sh $(HOSTS) image $(DEBIAN); }
+	@$(CLEAN) DEBIAN=$(DEBIAN) $(BIN)/python -m pytest -v -x -p no:schemathesis $(wildcard tests/long/install/prove_*.py) $(ARGS)
 
 prove-detector: venv-dev ## Check that hours of packet loss don't cause a live member to be removed
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_detector $(ARGS)

@@ -1,7 +1,7 @@
 """Fixtures that install nodes on hosts with real systemd. Run `make prove-install` as root.
 
 The names of the `prove_*.py` files keep them out of the test suites. The hosts install a clone of
-HEAD. The tests share one cluster, so each test uses its own keys and token names.
+HEAD. Many tests share one cluster, so each test uses its own keys and token names.
 """
 
 import shutil
@@ -13,28 +13,39 @@ pytest.register_assert_rewrite("tests.long.install.hosts")
 
 from tests.long.install.hosts import (  # noqa: E402
     HOSTS,
-    KEYS,
     LAYOUTS,
+    PACKAGES,
     RELEASE,
     assert_replicates,
     booted,
     in_parallel,
 )
-from tests.support.child_process import run_command  # noqa: E402
+from tests.support.child_process import run_command, run_python  # noqa: E402
+
+
+def cache_packages(revision, directory):
+    """Save the wheels and the virtual environment of a revision, unless an earlier run has."""
+    for name in "constraints.txt", "requirements.txt":
+        (directory / name).write_text(run_command(["git", "show", f"{revision}:{name}"]).stdout)
+    name = run_command(["sh", "-c", f"echo {PACKAGES}"], cwd=directory).stdout.strip()
+    if not (archive := HOSTS / "wheels" / name).exists():
+        pip = [sys.executable, "-m", "pip", "wheel", "--wheel-dir", archive.parent]
+        run_command([*pip, "-c", "constraints.txt", "-r", "requirements.txt"], cwd=directory)
+        with booted("packages", ["single"]) as [host]:
+            host.run(f"git checkout {revision}; make key KEYS=/root/k; tar -cf /shared/venv .venv")
+        (HOSTS / "shared/venv").rename(archive)
 
 
 @pytest.fixture(scope="session")
 def boot(tmp_path_factory):
-    """Prepare the repository and the wheels for the hosts, and return `booted`."""
-    directory, shared = tmp_path_factory.mktemp("requirements"), HOSTS / "shared"
-    for revision in RELEASE, "HEAD":
-        for name in "constraints.txt", "requirements.txt":
-            (directory / name).write_text(run_command(["git", "show", f"{revision}:{name}"]).stdout)
-        pip = [sys.executable, "-m", "pip", "wheel", "--wheel-dir", HOSTS / "wheels"]
-        run_command([*pip, "-c", "constraints.txt", "-r", "requirements.txt"], cwd=directory)
+    """Prepare the hosts' repository, packages and cluster key, and return `booted`."""
+    shared = HOSTS / "shared"
     shutil.rmtree(shared)
     run_command(["git", "init", "--quiet", "--bare", "-b", "main", shared / "repository"])
     run_command(["git", "push", "--quiet", shared / "repository", "HEAD:refs/heads/main"])
+    (shared / "cluster.keys").write_text(run_python("-m", "gossipnode", "key").stdout)
+    for revision in RELEASE, "HEAD":
+        cache_packages(revision, tmp_path_factory.mktemp("requirements"))
     return booted
 
 
@@ -49,13 +60,21 @@ def machines(boot):
 def cluster(machines):
     """Install a new cluster of two split nodes and a single process, with the key `secret`."""
     first, second, _ = hosts = machines[:3]
-    first.run(f"make key KEYS={KEYS}; tar -cf /shared/venv.tar .venv")
     # The third host shows that `make install` can create the virtual environment too.
+    first.reuse_packages()
     second.reuse_packages()
     in_parallel(lambda host: host.install(hosts), hosts)
     assert_replicates(hosts, "installed")
     first.run("gossipnode set secret hidden --copies all")
     return hosts
+
+
+@pytest.fixture(scope="module")
+def loners(boot, request):
+    """Install a node of each layout for one module. Each node is a cluster of its own."""
+    with boot(request.path.stem, LAYOUTS) as hosts:
+        in_parallel(lambda host: host.install_alone(), hosts)
+        yield hosts
 
 
 @pytest.fixture(params=LAYOUTS)

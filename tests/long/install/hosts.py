@@ -1,6 +1,7 @@
 """Boots hosts with real systemd, and uses them as an operator would."""
 
 import json
+import os
 import shlex
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -11,10 +12,16 @@ from typing import NamedTuple
 from tests.support.child_process import ROOT, run_command
 from tests.support.waiting import eventually
 
-HOSTS = ROOT / "build" / "hosts"
+HOSTS = ROOT / "build" / "hosts" / os.environ.get("DEBIAN", "bookworm")
 RELEASE = "f908a8d4"
 """The commit of 0.15.0, whose installations need no tokens."""
 LAYOUTS = "split", "single"
+UNITS = {
+    "split": ["gossipnode-worker@1", "gossipnode-daphne@3001", "gossipnode-redis"],
+    "single": ["gossipnode"],
+}
+PACKAGES = "$(cat constraints.txt requirements.txt | cksum | cut -d ' ' -f 1).venv"
+"""Shell code for the name of the archive that has a checkout's virtual environment."""
 KEYS = "/shared/cluster.keys"
 SETTINGS = "/etc/gossipnode/node.env"
 TOKENS = "/etc/gossipnode/tokens.toml"
@@ -55,9 +62,71 @@ class Host:
         command = f"make install ADDRESS={self.address} PEERS={addresses} {layout} {options}"
         return self.run(command, status)
 
+    def install_release(self, peers):
+        """Install 0.15.0, which needs D-Bus."""
+        self.run(f"apt-get install dbus; systemctl start dbus; git checkout --quiet {RELEASE}")
+        self.reuse_packages()
+        self.install(peers)
+
+    def install_alone(self):
+        self.reuse_packages()
+        assert self.install([self]).endswith(READY)
+        self.run("gossipnode set kept yes")
+
+    def show(self, name, unit="gossipnode"):
+        """Return a property of a unit."""
+        return self.run(f"systemctl show --value --property {name} {unit}").strip()
+
+    def pids(self):
+        """Return the ID of the main process of each of the layout's units."""
+        return {unit: self.show("MainPID", unit) for unit in UNITS[self.layout]}
+
+    def assert_serves(self):
+        """Assert, without waiting, that the node accepts a write and that systemd knows it."""
+        assert self.write("served")
+        assert self.show("ActiveState") == "active"
+
+    def assert_recovers(self):
+        eventually(lambda: self.show("ActiveState") == "active" and self.write("recovered"))
+
+    def assert_stopped(self):
+        assert self.run("ps -o args= -u gossipnode", None) == ""
+
+    @contextmanager
+    def setting(self, line):
+        """Add a line to `node.env` for a while, without restarting the node."""
+        self.run(f"echo {shlex.quote(line)} >> {SETTINGS}")
+        try:
+            yield
+        finally:
+            self.run(f"sed -i '$d' {SETTINGS}")
+
+    @contextmanager
+    def other_node(self):
+        """Run the quick start's node on port 3001 for a while."""
+        self.run("""
+            systemd-run --collect --unit other --same-dir -E GOSSIP_DATA_DIR=/root/other \\
+                .venv/bin/python manage.py rungossip
+        """)
+        try:
+            eventually(lambda: self.request(f"{LOCAL}/readyz").status == 200)
+            yield
+        finally:
+            self.run("systemctl stop other")
+
+    def drop_in(self, unit, line):
+        directory = f"/etc/systemd/system/{unit}.service.d"
+        self.run(f"mkdir -p {directory}; printf '[Service]\\n{line}\\n' > {directory}/own.conf")
+        self.run("systemctl daemon-reload")
+
+    def file_limit(self, unit):
+        """Return the number of files that a unit's running process may open."""
+        limits = self.run(f"grep 'open files' /proc/{self.show('MainPID', unit)}/limits")
+        return int(limits.split()[3])
+
     def reuse_packages(self):
-        """Unpack the virtual environment of the `cluster` fixture, which is faster than pip."""
-        self.run("tar -xf /shared/venv.tar")
+        """Unpack the virtual environment of the `boot` fixture, which is faster than pip."""
+        self.run(f"tar -xf /wheels/{PACKAGES}")
 
     def grant(self, arguments):
         """Run `gossipnode grant`, and return the token."""
@@ -104,9 +173,18 @@ def in_parallel(step, items):
         return list(pool.map(step, items))
 
 
+def in_both_layouts(check):
+    """Turn a function of one host into a test that runs on both `loners` at once."""
+
+    def test(loners):
+        in_parallel(check, loners)
+
+    return test
+
+
 @contextmanager
 def booted(name, layouts):
-    """Boot a host for each layout, with only Python, make and a clone of HEAD.
+    """Boot a host for each layout, with only Python, Git, make, curl and a clone of HEAD.
 
     The hosts of one `name` have a network of their own. All hosts see the same `/shared`.
     """
@@ -119,7 +197,7 @@ def booted(name, layouts):
     try:
         hosts_sh(network, "up", sys.base_prefix, HOSTS / "wheels", len(layouts))
         hosts = [Host(network, number, layout) for number, layout in enumerate(layouts, 1)]
-        clone = "apt-get install git make; git clone /shared/repository /opt/gossipnode"
+        clone = "git clone /shared/repository /opt/gossipnode"
         in_parallel(lambda host: host.run(clone), hosts)
         yield hosts
     finally:

@@ -1,13 +1,14 @@
 #!/bin/sh
-# Boots Debian 12 test hosts with real systemd, as systemd-nspawn containers. Run it as root.
+# Boots Debian test hosts with real systemd, as systemd-nspawn containers. Run it as root.
 # It needs the Debian packages debootstrap, systemd-container and iproute2, but no running systemd.
 #
-#   hosts.sh DIR image [MIRROR]        Build the image once. MIRROR defaults to apt's own.
+#   hosts.sh DIR image SUITE [MIRROR]  Build the image once. MIRROR defaults to apt's own.
 #   hosts.sh DIR up PYTHON WHEELS [N]  Boot N fresh hosts, by default three.
 #   hosts.sh DIR run I COMMAND...      Run a command as root on host I.
 #   hosts.sh DIR reboot I              Reboot host I, and wait until it has booted.
 #   hosts.sh DIR down                  Power the hosts off, and delete them.
 #
+# SUITE is bookworm (Debian 12), or a later one such as trixie, which is installed without D-Bus.
 # PYTHON is the prefix of a Python 3.15 outside /home, /root and /usr/local. The hosts see it at the same
 # path, because Python may look for its time zones there. WHEELS is a directory that you fill with
 #   pip wheel -w WHEELS -c constraints.txt -r requirements.txt
@@ -18,7 +19,7 @@
 # The bridge, the network namespaces and the hosts' disks (overlays in memory) live in the namespaces
 # of one `sleep` process, and disappear with it. Each host also gets a cgroup, which `down` removes.
 set -eu
-CACHED='git curl make sudo redis-server nginx openssl'
+CACHED='dbus sudo redis-server nginx openssl'
 [ $# -ge 2 ] || { sed -n '2,/^set/s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 mkdir -p "$1/shared"
 dir=$(realpath "$1") action=$2
@@ -53,12 +54,13 @@ await() {
 case $action in
 image)
     # shellcheck disable=SC2016  # apt expands this field.
-    mirror=${1:-$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1)}
-    unshare --mount debootstrap --variant=minbase bookworm "$dir/image" "${mirror:?Pass MIRROR.}"
+    mirror=${2:-$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1)}
+    case $1 in bookworm) dbus=dbus ;; *) dbus= ;; esac
+    unshare --mount debootstrap --variant=minbase "$1" "$dir/image" "${mirror:?Pass MIRROR.}"
     unshare --mount --pid --fork --mount-proc="$dir/image/proc" chroot "$dir/image" sh -ec "
         export DEBIAN_FRONTEND=noninteractive
         printf 'APT::Install-Recommends false;\nAPT::Get::Assume-Yes true;\n' > /etc/apt/apt.conf.d/hosts
-        apt-get update; apt-get install systemd-sysv dbus iproute2 procps; apt-get clean
+        apt-get update; apt-get install systemd-sysv $dbus iproute2 procps git make curl; apt-get clean
         apt-get install --download-only $CACHED"
     printf '[global]\nno-index = true\nfind-links = /wheels\n' > "$dir/image/etc/pip.conf"
     printf '127.0.0.1 localhost\n::1 localhost\n' > "$dir/image/etc/hosts"

@@ -70,9 +70,10 @@ def test_refusal_names_grant_command_that_works(node):
 def test_service_needs_one_grant_and_loses_access_after_revoke(node):
     token = node.grant("shop --read flags/ --write shop/ --tags shop")
     node.run("useradd --system shop")
-    service = f"systemd-run --quiet --wait --pipe -p User=shop -E GOSSIP_TOKEN={token} gossipnode"
+    service = f"systemd-run -p Type=oneshot -p User=shop -E GOSSIP_TOKEN={token} gossipnode"
     node.run(f"{service} set shop/{node.layout} open")
-    assert node.run(f"{service} get shop/{node.layout}") == "open\n"
+    read = f"GOSSIP_TOKEN={token} gossipnode get shop/{node.layout}"
+    assert node.run(read, user="shop") == "open\n"
     assert read_secret(node, token).status == 403
 
     assert "this machine only" in node.run("gossipnode revoke shop")
@@ -128,7 +129,6 @@ def restored(boot, cluster, old_token):
 
     def restore(layout):
         host, visitor = stack.enter_context(boot(f"restored-{layout}", [layout, layout]))
-        visitor.run("apt-get install curl")
         host.reuse_packages()
         host.run("cp -rT /shared/backup /var/lib/gossipnode")
         assert host.install(cluster, f"KEYS={KEYS} TOKENS=/shared/tokens.toml").endswith(READY)

@@ -6,6 +6,7 @@ from tests.long.install.hosts import (
     KEYS,
     LAYOUTS,
     READY,
+    UNITS,
     assert_closed,
     assert_replicates,
     in_parallel,
@@ -14,13 +15,7 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
-UNITS = {
-    "split": ["gossipnode-worker@1", "gossipnode-daphne@3001", "gossipnode-redis"],
-    "single": ["gossipnode"],
-}
 
-
-@pytest.mark.usefixtures("cluster")
 def test_install_names_missing_peer_and_wrong_key(boot):
     with boot("keys", LAYOUTS) as hosts:
         first, second = hosts
@@ -60,7 +55,7 @@ def test_commands_use_data_of_node(node):
 
 
 def test_split_node_refuses_second_layout_and_make_clean(cluster):
-    assert "Assertion failed" in cluster[0].run("systemctl start gossipnode", 1)
+    assert "leave out LAYOUT" in cluster[0].run("make install LAYOUT=single", 2)
     assert "nothing was deleted" in cluster[0].run("make clean", 2)
 
 

@@ -7,6 +7,7 @@ That can open the database, so run it only as the node's user.
 
 import asyncio
 import os
+import socket
 import sys
 from pathlib import Path
 
@@ -31,6 +32,12 @@ def check(kind: str) -> None:
     tokens_file(node)
     if node.tls_cert_file:
         server_tls(node.tls_cert_file, node.tls_key_file)
+    if kind == "web":
+        family = socket.AF_INET6 if ":" in node.host else socket.AF_INET
+        try:
+            socket.create_server((node.host, 0), family=family).close()
+        except OSError as error:
+            raise GossipError(f"HOST={node.host} can't be used: {error.strerror}.") from None
     if kind != "files":
         os.environ.setdefault("DJANGO_SETTINGS_MODULE", "gossipnode.settings")
         django.setup()

@@ -25,7 +25,7 @@ def install(machine: Machine, plan: Plan) -> None:
     try:
         if plan.is_upgrade:
             # The node imports some modules late, so stop it before pip replaces them.
-            run("systemctl", "stop", "gossipnode*.service")
+            run("systemctl", "stop", *places.PATTERNS)
             _pip(plan)
         _prepare_code()
         _write_units(machine, plan)

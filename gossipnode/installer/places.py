@@ -24,3 +24,8 @@ SERVICE: Final = "gossipnode.service"
 REDIS: Final = "gossipnode-redis.service"
 TEMPLATES: Final = tuple(f"gossipnode-{kind}@.service" for kind in ("worker", "daphne", "web"))
 UNIT_FILES: Final = (SERVICE, REDIS, *TEMPLATES)
+PATTERNS: Final = tuple(name.replace("@", "@*").replace(".", "[.]") for name in UNIT_FILES)
+"""Match the node's units, but not an operator's `gossipnode-exporter`.
+
+Even a single name is a pattern here, because systemctl then accepts that the unit doesn't exist.
+"""

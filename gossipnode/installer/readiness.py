@@ -75,6 +75,8 @@ def report(plan: Plan, since: str) -> None:
                 f"This node and {' '.join(sorted(others))} have different cluster keys. On the"
                 f" machine with the wrong key, delete {KEYS}, and run: make install KEYS=file"
             )
+        if not any(map(systemd.has_port, plan.units)):
+            result = "The workers are running, but this machine has no web process."
         if result:
             print(f"{_HOW_TO_CLOSE}\n{result}" if plan.is_open else result)
             return

@@ -66,6 +66,8 @@ def reload() -> None:
     role = "web" if systemd.has_port(unit) else "worker"
     command = as_node_user([str(PYTHON), "-m", "gossipnode.installer.check", role])
     env = environment(systemd.variables(unit, node_env.read()))
+    if role == "web" and Machine().is_taken(env.get("HOST") or "127.0.0.1", env["PORT"]):
+        raise Refusal(f"Port {env['PORT']} is in use. The node keeps its old settings.")
     if subprocess.run(command, env=env, cwd=CHECKOUT, check=False).returncode:  # noqa: S603
         raise Refusal("The node keeps running with its old settings.")
     # The restart takes over the job of `systemctl reload`, which therefore waits for it.

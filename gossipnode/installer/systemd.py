@@ -6,8 +6,10 @@ import shlex
 import socket
 import subprocess
 from collections.abc import Mapping
+from contextlib import suppress
 
-from gossipnode.installer.places import DATA, SERVICE, UNITS
+from gossipnode.installer import Refusal, node_env
+from gossipnode.installer.places import DATA, SERVICE, SETTINGS, UNITS
 
 
 def output(*command: object) -> str:
@@ -55,7 +57,14 @@ def has_port(unit: str) -> bool:
 def variables(unit: str, settings: Mapping[str, str]) -> dict[str, str]:
     """Return the variables of a unit's process, including those from the operator's drop-ins."""
     words = shlex.split(show(unit, "Environment")["Environment"])
-    return with_defaults(unit, dict(word.split("=", 1) for word in words) | dict(settings))
+    given = dict(word.split("=", 1) for word in words) | dict(settings)
+    files = output("systemctl", "show", "--value", "--property=EnvironmentFiles", unit)
+    for file in re.findall(r"(.+) \(ignore_errors", files):
+        # Only `node.env` has to be unambiguous, so skip the lines of other files that aren't.
+        for line in output("cat", file).splitlines() if file != str(SETTINGS) else ():
+            with suppress(Refusal):
+                given |= node_env.parse(line)
+    return with_defaults(unit, given)
 
 
 def with_defaults(unit: str, given: Mapping[str, str]) -> dict[str, str]:

@@ -13,16 +13,13 @@ def uninstall(purge: str) -> None:
     """Stop the node and remove it, and list what is left."""
     if purge not in {"", "yes"}:
         raise Refusal("PURGE must be `yes`, or be left out.")
-    # Leave other units alone, although their names may start with `gossipnode` too.
-    # Each name becomes a pattern, because systemctl then accepts that the unit doesn't exist.
-    patterns = [name.replace("@", "@*").replace(".", "[.]") for name in places.UNIT_FILES]
-    systemd.run("systemctl", "stop", *patterns)
-    for pattern in patterns:
+    systemd.run("systemctl", "stop", *places.PATTERNS)
+    for pattern in places.PATTERNS:
         for path in *UNITS.glob(pattern), *UNITS.glob(f"*.wants/{pattern}"):
             path.unlink()
     systemd.output("rmdir", UNITS / f"{places.SERVICE}.wants")
     systemd.run("systemctl", "daemon-reload")
-    systemd.output("systemctl", "reset-failed", *patterns)
+    systemd.output("systemctl", "reset-failed", *places.PATTERNS)
     listed = json.loads(systemd.output("findmnt", "--json", "--list", "--output=TARGET"))
     mounts = {Path(each["target"]) for each in listed["filesystems"]}
     for path in *places.SCRIPTS, places.SYSUSERS, places.VENV:

@@ -94,6 +94,11 @@ def test_report_on_open_node_explains_how_to_close_it(report):
     assert "gossipnode grant" in report(readiness.READY, plan=PLAN._replace(is_open=True))
 
 
+def test_report_on_machine_without_web_process_says_so(report):
+    plan = PLAN._replace(units=("gossipnode-worker@2.service",))
+    assert "has no web process" in report(readiness.READY, plan=plan)
+
+
 def test_peer_with_other_key_is_reported_although_node_is_ready(report):
     log = f"Can't join ws://node2:3001/ws (not admitted). {SAME_KEY}"
     with pytest.raises(Refusal, match="ws://node2:3001/ws have different cluster keys"):

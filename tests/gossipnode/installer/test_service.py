@@ -9,7 +9,7 @@ import pytest
 
 from gossip.utils.socket_owner import can_identify_users
 from gossipnode.installer import Refusal, machine, node_env, readiness, service, systemd
-from gossipnode.installer.places import REDIS
+from gossipnode.installer.places import REDIS, SERVICE, SETTINGS
 from gossipnode.installer.plan import SPLIT
 
 ACTIVE = {"ActiveState": "active", "Job": ""}
@@ -93,3 +93,18 @@ def test_only_listener_of_node_user_counts_as_installed_node(monkeypatch, is_own
         assert bool(readiness.ask(SPLIT, {"HOST": "0.0.0.0", "PORT": port})) is is_own
         assert machine.Machine().is_taken("127.0.0.1", port) is not is_own
     assert not machine.Machine().is_taken("127.0.0.1", port)
+
+
+def test_variables_include_second_environment_file(tmp_path, monkeypatch):
+    (second := tmp_path / "second.env").write_text("PORT=3005\nNOTE=two words\n")
+    answers = {
+        "--property=Environment": "Environment=A=unit B=unit PORT=3001",
+        "--value": f"{SETTINGS} (ignore_errors=no)\n{second} (ignore_errors=yes)",
+    }
+
+    def output(program, *words):
+        return second.read_text() if program == "cat" else answers[words[1]]
+
+    monkeypatch.setattr(systemd, "output", output)
+    found = systemd.variables(SERVICE, {"A": "file", "PORT": "3002"})
+    assert (found["A"], found["B"], found["PORT"]) == ("file", "unit", "3005")

@@ -9,6 +9,7 @@ from tests.long.install.hosts import (
     LAYOUTS,
     LOCAL,
     READY,
+    SETTINGS,
     UNITS,
     in_both_layouts,
     in_parallel,
@@ -89,7 +90,7 @@ def test_restart_and_reload_replace_every_process(host):
 @in_both_layouts
 def test_reload_with_bad_setting_leaves_node_running(host):
     before = host.pids()
-    for line, reason in BAD_LINES.items():
+    for line, reason in (BAD_LINES | {"HOST='10.0.0.99'": "HOST=10.0.0.99"}).items():
         with host.setting(line):
             assert_fails(host, "reload")
         eventually(lambda reason=reason: reason in status(host))
@@ -184,7 +185,8 @@ def test_standby_and_second_web_process_belong_to_node(loners):
 def test_drop_in_applies_after_reload(host):
     unit = UNITS[host.layout][0]
     host.drop_in(unit, "LimitNOFILE=7000")
-    host.run("systemctl reload gossipnode")
+    # systemd reads the settings as root, so the node's user doesn't have to.
+    host.run(f"chmod 0600 {SETTINGS}; systemctl reload gossipnode; chmod 0640 {SETTINGS}")
     assert host.file_limit(unit) == 7000
 
 

@@ -78,7 +78,9 @@ def run_on(shell: ManualShell, node: NodeProcess, *typed: Command) -> None:
     for command in typed:
         if command.text in {"systemctl enable --now gossipnode", "make install"}:
             node.bring_up()
-        elif command.text == "systemctl disable --now gossipnode":
+        elif command.text == "systemctl disable gossipnode":
+            continue
+        elif command.text in {"systemctl disable --now gossipnode", "systemctl stop 'gossipnode*'"}:
             assert node.stop() == 0
         else:
             assert "systemctl" not in command.text
@@ -149,7 +151,7 @@ def test_last_running_node_is_isolated_and_fires_trouble_alert(tmp_path: Path) -
 def test_moved_node_keeps_id_and_keys_at_new_address(
     shell: ManualShell, tmp_path: Path, database: dict[str, str]
 ) -> None:
-    stop, archive, rename, unpack, *start = MOVE
+    disable, stop, archive, rename, unpack, *start = MOVE
     cluster = safe_cluster(tmp_path, 3)
     first, second, old = cluster
     old.settings |= database
@@ -164,7 +166,7 @@ def test_moved_node_keeps_id_and_keys_at_new_address(
         first.stop()
         second.stop()
         old.client.set("unreplicated", 1)
-        run_on(shell, old, stop, archive, rename)
+        run_on(shell, old, disable, stop, archive, rename)
         assert not old.data_dir.exists()
         first.bring_up()
         second.bring_up()

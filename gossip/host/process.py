@@ -8,6 +8,7 @@ import signal
 import socket
 import sys
 import threading
+import traceback
 from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
 from types import FrameType
@@ -255,6 +256,17 @@ def force_exit_soon(code: int) -> None:
     last = threading.Timer(EXIT_GRACE, os._exit, (code,))
     last.daemon = code == 0
     last.start()
+
+
+def load_tracebacks() -> None:
+    """Import what `traceback` needs on first use, which would fail without a free descriptor.
+
+    The log would then lack the cause of a failure, just when descriptors have run out.
+    """
+    try:
+        int("not a number")
+    except ValueError:
+        traceback.format_exc()
 
 
 def freeze() -> None:

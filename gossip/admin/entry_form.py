@@ -10,6 +10,7 @@ from typing import Any, Final
 import msgspec
 from django import forms
 from django.conf import settings
+from django.db import transaction
 from django.utils import timezone
 from django.utils.html import format_html
 
@@ -37,6 +38,10 @@ REPEAT_SECONDS: Final = 60
 If a user without the change permission adds the same key and value again within this time, the form
 reports that the entry is already saved. After this time, it shows a "key exists" error.
 """
+_IN_TRANSACTION: Final = (
+    "Nothing was changed, because this request's own transaction has locked the node's database."
+    " Call super().save_model() outside of transaction.atomic()."
+)
 
 
 def has_value(row: EntryRow) -> bool:
@@ -212,6 +217,9 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         except WriteUnanswered as unknown:
             raise forms.ValidationError(explain(unknown)) from None
         except GossipError as error:
+            is_locked = isinstance(error, WriteRefused) and "is locked" in str(error)
+            if is_locked and not transaction.get_autocommit(settings.GOSSIP.database_alias):
+                raise forms.ValidationError(_IN_TRANSACTION) from None
             raise forms.ValidationError(explain(error, "Nothing was changed: ")) from None
 
     def validate_unique(self) -> None:

@@ -80,7 +80,7 @@ HINTS: Final = {
     ),
     "setting": "To remove this tag, delete it from GOSSIP_TAGS and restart the node.",
     # The node can't do it at the moment.
-    "quota": "Raise GOSSIP_MAX_STATE_BYTES on all nodes. The node's health shows the usage.",
+    "quota": "The node's health shows how much of its storage quota is in use.",
     "journal": (
         "The node can't save to its database. Check that its disk isn't full and that its database"
         " is reachable, and then retry. The node's log has the details."

@@ -8,6 +8,7 @@ import msgspec
 import pytest
 from django.contrib.admin.models import LogEntry
 from django.contrib.auth.models import Permission, User
+from django.db import transaction
 from django.test import Client
 from django.urls import reverse
 from django.utils.html import strip_tags
@@ -132,6 +133,14 @@ def test_rejected_write_shows_message_as_text_with_hint(client: Client, fake: Fa
     page = client.post("/admin/gossip/entryrow/add/", form).content.decode()
     assert "&lt;b&gt;<code>x</code>&lt;/b&gt;: database or disk is full. " in page
     assert HINTS["journal"] in unescape(page)
+
+
+def test_save_inside_transaction_names_transaction_instead_of_disk(client, fake):
+    fake.refusal = WriteRefused("journal", "database is locked")
+    with transaction.atomic():
+        page = client.post("/admin/gossip/entryrow/add/", {"key": "k", "value": "1", "seen": "0"})
+    assert "outside of transaction.atomic()" in page.text
+    assert HINTS["journal"] not in unescape(page.text)
 
 
 def test_all_dead_members_can_be_removed_with_one_form(client: Client, fake: FakeNode) -> None:

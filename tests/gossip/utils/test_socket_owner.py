@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from gossip.utils.socket_owner import UNKNOWN, OtherEnd, can_identify_users
+from gossip.utils.socket_owner import UNKNOWN, OtherEnd, can_identify_users, describe
 
 pytestmark = pytest.mark.skipif(not can_identify_users(), reason="NOT TESTED: needs sock_diag")
 
@@ -71,3 +71,18 @@ def test_lack_of_descriptors_does_not_turn_lookup_off():
     with failing_sockets(errno.EMFILE), pytest.raises(OSError, match="no socket"):
         can_identify_users()
     assert can_identify_users()
+
+
+def test_lookup_works_if_firewall_blocks_connections_on_loopback(monkeypatch):
+    def blocked(*_):
+        raise TimeoutError
+
+    monkeypatch.setattr(socket.socket, "connect", blocked)
+    assert can_identify_users.__wrapped__()
+
+
+def test_unknown_user_may_be_behind_port_redirect():
+    # After a redirect, the client's socket has another destination than the server's address.
+    with connection() as (client, _):
+        redirected = OtherEnd(client.getsockname(), ("127.0.0.1", 1))
+        assert "port redirect" in describe(redirected.stranger())

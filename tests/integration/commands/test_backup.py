@@ -224,3 +224,11 @@ def test_backup_leaves_out_free_pages(backup, tmp_path):
     assert status == 0, errors
     before, after = ((each / "gossip.sqlite3").stat().st_size for each in (backup, target))
     assert after < before - 4_000_000
+
+
+def test_backup_of_mistyped_directory_does_not_advise_migrate(tmp_path: Path) -> None:
+    variables = {"GOSSIP_DATA_DIR": str(tmp_path / "mistyped")}
+    status, _, errors = manage(variables, "gossip", "backup", f"{tmp_path}/copy")
+    assert status == 1
+    assert "Set GOSSIP_DATA_DIR" in errors[-1]
+    assert "migrate" not in "".join(errors)

@@ -20,6 +20,7 @@ from structlog.testing import capture_logs
 
 from gossip.core.errors import ConfigurationError, Unavailable
 from gossip.host.servers import uvicorn_protocols, uvicorn_server
+from gossip.host.servers.broken_responses import EVENT_STREAM_HEADER
 from gossip.runtime.problems import process_problems
 from gossip.transport import tls
 from gossip.utils.asgi import Receive, Scope, Send
@@ -48,7 +49,8 @@ async def application(scope: Scope, receive: Receive, send: Send) -> None:
         return
     while scope["path"] != "/early" and (await receive()).get("more_body"):
         pass
-    await send({"type": "http.response.start", "status": 200})
+    headers = [EVENT_STREAM_HEADER] * (scope["path"] == "/events")
+    await send({"type": "http.response.start", "status": 200, "headers": headers})
     if scope["path"] == "/broken":
         raise Unavailable("the node went away")
     if scope["path"] == "/slow":
@@ -518,3 +520,23 @@ def test_connection_that_arrives_during_shutdown_leaves_no_traceback(iterations,
         asyncio.run(connect_and_stop())
         gc.collect()
     assert tracebacks == []
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs TCP_USER_TIMEOUT")
+@pytest.mark.parametrize("secure", [False, True])
+@pytest.mark.parametrize(("path", "minutes"), [(b"/", 1), (b"/events", 15)])
+async def test_reader_of_event_stream_may_pause_for_longer(served, files, secure, path, minutes):
+    certificate = {"tls_cert_file": files["cert"], "tls_key_file": files["key"]}
+    await served.start(**certificate if secure else {})
+    client = await served.connect(**trusting(files["cert"]) if secure else {})
+    assert await client.ask(get(path))
+    assert user_timeout(served.port, client.writer.get_extra_info("sockname")[1]) == minutes * 60
+
+
+def user_timeout(*ports):
+    """Return the seconds for which this process's end of a connection waits for its reader."""
+    descriptors = (each for each in Path("/proc/self/fd").iterdir() if each.exists())
+    name = sockets()[ports]
+    accepted = next(int(each.name) for each in descriptors if str(each.readlink()) == name)
+    with socket.fromfd(accepted, socket.AF_INET, socket.SOCK_STREAM) as connection:
+        return connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) / 1000

@@ -12,15 +12,18 @@ from structlog.testing import capture_logs
 
 from gossip import services
 from gossip.api import scopes
+from gossip.api.events import HEARTBEAT
 from gossip.api.handler import ApiHandler
 from gossip.conf.tokens import TokensFile, tokens_file
 from gossip.core.errors import ConfigurationError
 from gossip.core.replica.entries import Entry
+from gossipnode.client.sse import COMMENT, EventReader
 from tests.gossip.api.event_clients import Browser, following, heard
 from tests.support.clients.api_tokens import table
 from tests.support.fakes.api_fixtures import Configure
 from tests.support.fakes.asgi import scope
 from tests.support.fakes.fake_node import FakeNode
+from tests.support.fakes.loop_clock import advance_clock
 from tests.support.network.ports import free_port
 from tests.support.nodes.multi_process_node import ScaledNode
 from tests.support.nodes.node_process import NodeProcess
@@ -186,6 +189,23 @@ async def test_streams_omit_keys_and_topics_outside_scope(
             await services.asend(topic, 1)
         assert [event.data["key"] for event in await heard(watcher, 1)] == ["b/1"]
         assert [event.data["topic"] for event in await heard(listener, 1)] == ["sign/1"]
+
+
+async def test_change_outside_scope_does_not_trigger_early_heartbeat(shop, fake):
+    """An early heartbeat would tell the client when a key that it may not read has changed."""
+
+    def kinds():
+        return [event.kind for event in EventReader().read(ours.body)]
+
+    advance_clock(0)  # A stream keeps the clock that the event loop had when it opened.
+    async with streaming(b"/gossip/events") as ours, streaming(b"/gossip/events", "other") as other:
+        await fake.write("a/1", b"2")
+        await heard(other, 1)
+        await fake.write("b/1", b"2")
+        await until(lambda: "data_set" in kinds())
+        assert kinds() == ["hello", "data_set"]
+        advance_clock(HEARTBEAT)
+        await until(lambda: COMMENT in kinds())
 
 
 @pytest.mark.parametrize("path", [b"/gossip/events", b"/gossip/messages"])

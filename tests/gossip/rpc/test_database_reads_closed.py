@@ -1,4 +1,4 @@
-"""`StoredEntries` rejects reads once it is closed, or if it has no database."""
+"""`StoredEntries` reopens a replaced database, and rejects reads if it is closed or has none."""
 
 import asyncio
 import threading
@@ -7,8 +7,11 @@ from contextlib import closing
 import pytest
 
 from gossip.core.errors import Unavailable
+from gossip.core.replica.entries import Entry
 from gossip.rpc import database_reads
 from gossip.rpc.database_reads import StoredEntries
+from gossip.stores.rows import upsert_entries
+from tests.gossip.stores.databases import database_at
 from tests.support.waiting import DEADLINE, until
 
 
@@ -37,3 +40,24 @@ async def test_close_finishes_running_read_and_rejects_queued_read(monkeypatch):
     assert await running == "contents"
     with pytest.raises(Unavailable, match="this process is stopping"):
         await queued
+
+
+def test_read_after_database_file_is_replaced_returns_new_data(
+    tmp_path, django_db_blocker, monkeypatch
+):
+    # Keep the connection open between the reads, as on a busy site.
+    monkeypatch.setattr(database_reads, "KEEP_OPEN", DEADLINE)
+    monkeypatch.setattr(database_reads, "READ_TIMEOUT", DEADLINE)
+    file, backup = tmp_path / "gossip.sqlite3", tmp_path / "backup.sqlite3"
+    current, restored = Entry("k", 2, b'"current"'), Entry("k", 1, b'"restored"')
+    with django_db_blocker.unblock():
+        for path, entry in ((file, current), (backup, restored)):
+            with database_at(path) as alias:
+                upsert_entries(alias, [entry])
+        with database_at(file) as alias, closing(StoredEntries(alias)) as stored:
+            try:
+                assert stored.get_now(["k"]) == [current]
+                backup.replace(file)
+                assert stored.get_now(["k"]) == [restored]
+            finally:
+                stored.disconnect()

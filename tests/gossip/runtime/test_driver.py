@@ -48,9 +48,11 @@ from gossip.core.events import (
 )
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
+from gossip.core.user_messages import Outgoing
 from gossip.runtime.connections import HIGH_WATER
 from gossip.runtime.driver import SLICE_EVENTS, Driver
 from gossip.runtime.interfaces import DialRefused, Hub, TakenOver
+from gossip.runtime.message_queue import SendRefused
 from gossip.runtime.streams.watch import ChangeFilter, ChangeKind, Watch
 from tests.support.fakes.runtime_fakes import (
     MemoryJournal,
@@ -370,6 +372,17 @@ async def test_preparing_to_stop_waits_for_pending_writes_and_refuses_new_ones()
         journal.release()
         await settled
         assert write.result() == ENTRY
+
+
+async def test_preparing_to_stop_refuses_new_messages():
+    node, messages = ScriptedNode(), [Outgoing("topic", b"1", "peer")]
+    node.congested, node.unreachable = False, lambda _: None
+    async with running(driver := make(node)):
+        await driver.message_queue.send(messages)
+        await driver.settle()
+        with pytest.raises(SendRefused) as refusal:
+            await driver.message_queue.send(messages)
+    assert refusal.value.reason == "stopping"
 
 
 async def test_shutdown_during_commit_raises_write_unanswered() -> None:

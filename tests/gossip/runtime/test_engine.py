@@ -20,7 +20,7 @@ from gossip.core.events import (
     WriteRequested,
 )
 from gossip.core.replica.sync_status import SyncStatus
-from gossip.runtime import registry
+from gossip.runtime import driver, registry
 from gossip.runtime.engine import Engine, Loaded
 from gossip.runtime.interfaces import DatabaseLost, EpochOver
 from gossip.runtime.registry import running
@@ -253,6 +253,15 @@ async def test_takeover_during_shutdown_skips_leaving_cluster() -> None:
     assert isinstance(write.exception(), WriteUnanswered)
 
 
+async def test_takeover_fails_pending_write_without_waiting_for_commit(world, monkeypatch):
+    monkeypatch.setattr(driver, "SETTLE_TIMEOUT", 2 * DEADLINE)
+    await world.start()
+    write = await world.pending_write()
+    world.journal.fail(EpochOver(1, 2))
+    await until(write.done)
+    assert isinstance(write.exception(), WriteUnanswered)
+
+
 async def test_no_frames_are_handled_after_takeover(world: World) -> None:
     await world.start()
     link = world.engine.hub.opened(MemoryWire())
@@ -267,6 +276,21 @@ async def test_no_frames_are_handled_after_takeover(world: World) -> None:
     await world.engine.finish()
     assert world.node.frames == []
     assert isinstance(write.exception(), WriteUnanswered)
+
+
+async def test_hidden_connection_reaches_node_only_after_being_revealed(world):
+    await world.start()
+    await world.engine.close_accepted_links()
+    world.engine.hub.opened(MemoryWire()).received("join")
+    # Outgoing connections are never hidden, so their frames show how far the node has read.
+    outgoing = world.engine.hub.opened(MemoryWire(), dialed="ws://a.example/ws")
+    outgoing.received("before")
+    await until(lambda: "before" in world.node.frames)
+    assert "join" not in world.node.frames
+    world.engine.reveal_accepted_links()
+    outgoing.received("after")
+    await until(lambda: "after" in world.node.frames)
+    assert "join" in world.node.frames
 
 
 class Sharing:

@@ -1,6 +1,7 @@
 """Tests how `WriteQueue` serializes large batches and limits pending writes."""
 
 import asyncio
+from collections.abc import Sized
 
 import pytest
 
@@ -75,6 +76,20 @@ async def test_large_batches_wait_for_replication_concurrently() -> None:
     with pytest.raises(WriteUnconfirmed) as late:
         await second
     assert late.value.copies == 2
+
+
+@pytest.mark.parametrize("writes", [LARGE[:1], LARGE], ids=["small", "large"])
+async def test_replicated_write_leaves_nothing_in_memory(writes):
+    asked = []
+    writers = WriteQueue(asked.append, lambda _: None, lambda: False, 10)
+    writing = asyncio.create_task(writers.write(writes, copies=2))
+    await until(lambda: asked)
+    writers.committing.add(asked[0].request)
+    writers.committed([asked[0].request])
+    writers.reply(Reply(asked[0].request, copies=2))
+    assert (await writing).copies == 2
+    containers = {name: held for name, held in vars(writers).items() if isinstance(held, Sized)}
+    assert {name: held for name, held in containers.items() if held} == {}
 
 
 async def test_error_for_write_interrupted_by_shutdown_depends_on_commit_progress() -> None:

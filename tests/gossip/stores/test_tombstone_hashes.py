@@ -10,7 +10,9 @@ from gossip.models import HashBlockRow
 from gossip.stores import archive, tombstone_hashes
 from gossip.stores.backlog import BacklogBatch
 from gossip.stores.loading import begin_epoch, load_entries, restore_hashes
+from gossip.stores.rows import upsert_entries
 from gossip.stores.transactions import Transactions
+from tests.gossip.stores.databases import execute
 
 SIGNED = Entry("signed\n\0", 5, None, None, 7, "me", "s" * 128)
 
@@ -83,3 +85,10 @@ def test_offline_import_does_not_restore_key_whose_tombstone_was_discarded(eithe
     assert dict(archive.with_stored([old], alias=either)) == {old: tombstones(0, 1)[0]}
     *_, progress = archive.merge([old, later], alias=either)
     assert (progress.newer, list(load_entries(alias=either))) == (1, [(later,)])
+
+
+def test_import_is_compared_with_old_database_without_table_of_hashes(alias):
+    stored, changed, new = Entry("a", 1, b"1"), Entry("a", 2, b"2"), Entry("b", 1, b"1")
+    upsert_entries(alias, [stored])
+    execute(alias, "DROP TABLE gossip_hash_block")
+    assert dict(archive.with_stored([changed, new], alias=alias)) == {changed: stored, new: None}

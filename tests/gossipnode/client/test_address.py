@@ -68,6 +68,18 @@ def test_invalid_url_raises_error_that_hides_password(url: str) -> None:
     assert "secret" not in str(raised.value)
 
 
+@pytest.mark.parametrize("client", [Client, AsyncClient])
+@pytest.mark.parametrize("port", [-1, 0, 65_536, 65_536 + 3001])
+def test_port_out_of_range_raises_bad_request(client, port) -> None:
+    with pytest.raises(BadRequest, match="port must be between 1 and 65535"):
+        client(f"http://127.0.0.1:{port}")
+
+
+@pytest.mark.parametrize("port", [1, 65_535])
+def test_lowest_and_highest_ports_are_accepted(port) -> None:
+    assert options(f"http://127.0.0.1:{port}", None, 1.0, None)[0]["base_url"].port == port
+
+
 def test_token_must_be_printable_ascii_without_spaces() -> None:
     for token in ("two words", "ü", "a\x00b"):
         with pytest.raises(BadRequest, match="token") as raised:

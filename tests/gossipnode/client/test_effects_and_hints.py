@@ -2,6 +2,7 @@
 
 import os
 import pickle
+import ssl
 import traceback
 
 import httpx2
@@ -27,8 +28,10 @@ from gossipnode.client import (
 from gossipnode.client.failover import NodeSelector
 from gossipnode.client.retry import Attempts
 from tests.gossipnode.client.responses import answer
+from tests.gossipnode.client.servers import serving
 from tests.support.network.ports import free_port
 from tests.support.nodes.shared_node import url
+from tests.support.servers.certificate import certified
 
 RETRIED = "The first try got no answer: the write may still happen. The second: "
 """The text that `nginx.conf` puts in front of a message after it has retried a write."""
@@ -167,6 +170,22 @@ def test_https_url_of_plain_node_suggests_http(connect, node):
     with pytest.raises(Unreachable) as raised:
         connect(f"https://127.0.0.1:{node.port}", retries=0).get("k")
     assert "with http://" in raised.value.hint
+
+
+@pytest.mark.parametrize("exists", [False, True])
+def test_certificate_error_names_ssl_cert_file_only_if_missing(
+    connect, monkeypatch, tmp_path, exists
+):
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(certified("localhost", tmp_path))
+    authority = tmp_path / "authority.pem"
+    if exists:
+        certified("other.example", tmp_path).rename(authority)
+    monkeypatch.setenv("SSL_CERT_FILE", str(authority))
+    with serving(tls) as server, pytest.raises(Unreachable) as raised:
+        connect(server.url, retries=0).get("k")
+    assert (f"SSL_CERT_FILE={authority} is missing" in raised.value.hint) is not exists
+    assert ("set SSL_CERT_FILE" in raised.value.hint) is exists
 
 
 def test_error_from_several_urls_has_each_hint_once(connect):

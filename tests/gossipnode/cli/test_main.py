@@ -140,6 +140,13 @@ def test_full_disk_on_stdout_prints_one_line_error(script: Script, node: NodePro
         ("gossipnode me", ["members"]),
         ("gossipnode get --js", ["--json"]),
         ("gossipnode run --no-w", ["--no-web"]),
+        ("gossipnode token --rea", ["--read"]),
+        ("gossipnode grant --rea", ["--read"]),
+        *(
+            (f"gossipnode {name} --", ["--help"])
+            for name in ("backup", "key", "keys", "revoke", "identity")
+        ),
+        *((f"gossipnode {name} ident", []) for name in ("token", "backup", "grant", "key")),
         ("gossipnode get complete/", ["complete/a", "complete/b"]),
         ("gossipnode get --url URL complete/", ["complete/a", "complete/b"]),
         ("gossipnode --url URL wait complete/", ["complete/a", "complete/b"]),

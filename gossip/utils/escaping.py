@@ -51,7 +51,8 @@ def in_text(text: str) -> str:
 
 def in_line(text: str) -> str:
     """Escape all control characters, including tabs and newlines, to produce a single line."""
-    return _of_line(_escape, text)
+    # No control character is printable, and this check is much faster than the pattern.
+    return text if text.isprintable() else _of_line(_escape, text)
 
 
 def visible(key: str) -> str:

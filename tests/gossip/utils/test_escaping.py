@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossip.utils.escaping import literal, visible
+from gossip.utils.escaping import in_line, literal, visible
 
 
 @pytest.mark.parametrize(
@@ -31,3 +31,8 @@ def test_unescaping_an_escaped_key_returns_the_original(key: str) -> None:
 
 def test_unescaping_leaves_lone_surrogate_escapes_unchanged() -> None:
     assert literal(r"\ud800 \udc00") == r"\ud800 \udc00"
+
+
+def test_character_is_escaped_whether_or_not_line_has_other_controls() -> None:
+    characters = list(map(chr, range(0x10000)))
+    assert "".join(map(in_line, characters)) == in_line("".join(characters))

@@ -1,21 +1,21 @@
 """`gossipnode tag`, `send`, `listen` and `ask`, as scripts use them."""
 
 import json
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
-from gossip.conf.cluster_key import new_key, write_key
+from gossipnode.cli.cluster import _holders
 from gossipnode.client import Client
 from tests.support.child_process import Process
 from tests.support.clients.cli_process import Ended, Script
 from tests.support.network.ports import free_port
-from tests.support.nodes.node_process import NodeProcess, started
+from tests.support.nodes.node_process import NodeProcess
 from tests.support.nodes.shared_node import url
-from tests.support.waiting import DEADLINE, eventually
+from tests.support.waiting import DEADLINE
 
 pytestmark = pytest.mark.slow
 
@@ -55,23 +55,15 @@ def test_removing_tag_of_another_member_names_that_member(tmp_path: Path) -> Non
             assert script("tag", "shop", "--delete") == (0, "", "")
 
 
-def test_removing_missing_tag_is_quick_on_node_with_wrong_cluster_key(tmp_path: Path) -> None:
-    def keyed(name: str, **settings: str) -> NodeProcess:
-        keys = tmp_path / f"{name}.keys"
-        keys.touch(0o600)
-        keys.write_text(write_key(new_key()))
-        settings["GOSSIP_CLUSTER_KEYS_FILE"] = str(keys)
-        return NodeProcess(free_port(), tmp_path / name, settings=settings)
-
-    first = keyed("first")
-    node = keyed("refused", GOSSIP_BOOTSTRAP_PEERS=first.url)
-    with first, started(node), Client(url(node), retries=12) as client:
-        eventually(lambda: "refused:" in " ".join(client.health().reasons))
-        began = time.monotonic()
-        ended = Script(url(node), tmp_path)("tag", "shop", "--delete")
-        # A lookup by tag would wait 3 seconds in each of its three attempts.
-        assert time.monotonic() - began < 9
-    assert ended == (0, "", "gossipnode: This node had no tag 'shop'.\n")
+def test_removing_missing_tag_avoids_lookup_that_waits_for_cluster(node, monkeypatch) -> None:
+    # A node that can't join its cluster delays each lookup by tag for three seconds.
+    with Client(url(node)) as client:
+        client.tag("held", "yes")
+        members = Mock(wraps=client.members)
+        monkeypatch.setattr(client, "members", members)
+        assert "These members have it" in _holders(client, "held")
+        client.untag("held")
+    members.assert_called_once_with("all")
 
 
 def test_invalid_option_combinations_are_rejected(script: Script) -> None:

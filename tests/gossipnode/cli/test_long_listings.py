@@ -9,7 +9,7 @@ import pytest
 from gossipnode.cli.output import print_lines
 from gossipnode.client import Client, Unavailable, Write
 from gossipnode.client.endpoints import PAGE
-from tests.support.child_process import run_command
+from tests.support.child_process import run_command, run_python
 from tests.support.clients.cli_process import COMMAND, on_terminal
 from tests.support.nodes.shared_node import url
 
@@ -65,3 +65,20 @@ def test_listing_of_several_pages_has_every_line_in_order(script, node):
     environment = script.environment | {"PYTHONIOENCODING": "ascii"}
     in_ascii = run_command([*COMMAND, "list", "pages/"], env=environment).stdout
     assert in_ascii == expected.replace("ü", r"\xfc")
+
+
+def test_ctrl_c_during_listing_does_not_wait_for_stalled_reader():
+    program = """
+import os
+from gossipnode.cli.output import print_lines
+
+def lines():
+    yield "buffered"
+    raise KeyboardInterrupt
+
+try:
+    print_lines(lines())
+except KeyboardInterrupt:
+    os.write(1, b"interrupted")
+"""
+    assert run_python("-c", program).stdout == "interrupted"

@@ -11,6 +11,7 @@ from urllib.parse import unquote
 from django.contrib import admin, messages
 from django.contrib.admin.models import DELETION, LogEntry
 from django.contrib.admin.utils import quote
+from django.contrib.admin.utils import unquote as unquote_id
 from django.contrib.admin.views.main import ChangeList
 from django.core.exceptions import (
     BadRequest,
@@ -40,7 +41,7 @@ from gossip.admin.entry_list import (
 from gossip.admin.entry_table import prepare_table
 from gossip.admin.entry_value import for_editing
 from gossip.admin.hints import explain
-from gossip.admin.live import GossipAdmin, member_names, warn_about_health
+from gossip.admin.live import GossipAdmin, has_worker, member_names, warn_about_health
 from gossip.core.errors import GossipError, Unsure, WriteUnanswered
 from gossip.core.replica.entries import Entry
 from gossip.dashboard.rows import moment, preview, short_id
@@ -151,7 +152,7 @@ class EntryAdmin(GossipAdmin):
         Raises:
             PermissionDenied: The user may not view, change or delete entries. Django checks this
                 only after loading the row, which would reveal whether the key exists.
-            Unavailable: The row is damaged, or it's missing and the node is still catching up.
+            Unavailable: The row is damaged, or it's missing and the database may be behind.
         """
         if not (self.has_view_or_change_permission(request) or self.has_delete_permission(request)):
             raise PermissionDenied
@@ -159,6 +160,11 @@ class EntryAdmin(GossipAdmin):
         if _is_damaged(literal(object_id)):
             raise Unsure("damaged", f"the stored entry of {object_id!r} is damaged")
         row = super().get_object(request, literal(object_id), from_field)
+        if row is None and not has_worker():
+            raise services.Unavailable(
+                f"this node can't tell whether “{object_id}” exists, because its worker doesn't"
+                " respond"
+            )
         if row is None and not has_caught_up():
             raise Unsure("behind", NOT_CAUGHT_UP)
         if row is not None:
@@ -297,7 +303,7 @@ class EntryAdmin(GossipAdmin):
             return view(request, object_id, extra_context)
         except services.UnknownKey:
             # The second request of a double click also ends up here.
-            messages.info(request, "The entry is already deleted.")
+            messages.info(request, f"The entry “{unquote_id(object_id)}” is already deleted.")
             return self._redirect_to_list(request)
         except GossipError as error:
             if getattr(error, "reason", "") != "condition":
@@ -377,7 +383,7 @@ class EntryAdmin(GossipAdmin):
         # Don't say "Nothing was changed" if the node didn't respond, or if too few peers confirmed
         # the write. In both cases the write may have been stored, as the error's message explains.
         maybe_stored = isinstance(error, WriteUnanswered | services.WriteUnconfirmed)
-        prefix = "" if maybe_stored else "Nothing was changed: "
+        prefix = "" if maybe_stored or request.method == "GET" else "Nothing was changed: "
         messages.error(request, explain(error, prefix))
         return self._redirect_to_list(request)
 

@@ -4,6 +4,7 @@ import json
 import time
 from copy import copy
 from datetime import UTC, datetime, tzinfo
+from itertools import product
 from math import inf
 from typing import Any, Final
 
@@ -57,6 +58,17 @@ def _zone() -> tzinfo:
 def _expiry_text(millis: int | None) -> str:
     """Return an expiry as the form shows it, which is to the second and without the time zone."""
     return "" if millis is None else moment(millis).rpartition(" ")[0]
+
+
+def _parsed_time(text: str) -> datetime:
+    """Parse a time in ISO format, which may end with `UTC` or another name that `moment()` adds."""
+    bare, _, name = text.rpartition(" ")
+    if name.isalpha() and (naive := datetime.fromisoformat(bare)).tzinfo is None:
+        for zone, fold in product((_zone(), UTC), (0, 1)):
+            if (when := naive.replace(tzinfo=zone, fold=fold)).tzname() == name.upper():
+                # Keep only the offset, which is unambiguous even while the clocks change.
+                return datetime.fromisoformat(when.isoformat())
+    return datetime.fromisoformat(text)
 
 
 class _MultilineField(forms.CharField):
@@ -181,7 +193,7 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
             return None
         if text != self.initial["expiry"]:
             try:
-                when = datetime.fromisoformat(text)
+                when = _parsed_time(text)
             except ValueError:
                 raise forms.ValidationError("Enter the time as YYYY-MM-DD HH:MM.") from None
             when = when.replace(tzinfo=when.tzinfo or _zone())
@@ -191,6 +203,8 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
                     f" another time, or add an offset from UTC, such as {when:%:z}."
                 )
             millis = int(when.timestamp() * 1000)
+            if millis > (latest := int(time.time() + services.LONGEST_TTL) * 1000):
+                raise forms.ValidationError(f"Enter a time before {moment(latest)}.")
         if millis <= time.time() * 1000:
             raise forms.ValidationError(
                 "This time has passed. Enter a later one, or clear the field to remove the expiry."
@@ -245,7 +259,7 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
                 raise
             current = services.get(key)
             if not self._is_already_stored(current, value):
-                raise self._conflict_error(current) from None
+                raise self._conflict_error(current, value) from None
             # The entry already has this value, probably because the user double-clicked Save and
             # the first request wrote it. Don't report a conflict.
             return
@@ -270,7 +284,7 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         """Compare to within a second, because the node computes the expiry from a duration."""
         return abs((entry.expires_at or 0) - (self.cleaned_data.get("expiry") or 0)) < 1000
 
-    def _conflict_error(self, current: Entry | None) -> forms.ValidationError:
+    def _conflict_error(self, current: Entry | None, value: bytes) -> forms.ValidationError:
         """Return an error that describes the current entry, and let the next save overwrite it.
 
         A user without the change permission is told only that the key exists, and can't overwrite
@@ -291,6 +305,12 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
             return forms.ValidationError(
                 "Nothing was saved, because this entry was deleted or expired while you were"
                 " editing it. Save again to create it with your value."
+            )
+        if current.raw == value and not self._has_same_expiry(current):
+            # This may be the user's own write, because a delay on the way postpones its expiry.
+            stored = f"expires at {moment(at)}" if (at := current.expires_at) else "never expires"
+            return forms.ValidationError(
+                f"The entry already has this value, but it {stored}. Save again to change that."
             )
         cause = (
             "this key already exists"

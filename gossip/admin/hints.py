@@ -2,6 +2,7 @@
 
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
+from django.utils.text import capfirst
 
 from gossip import services
 from gossip.utils.escaping import in_line
@@ -26,5 +27,6 @@ def hint(error: Exception) -> SafeString:
 
 def explain(error: Exception, prefix: str = "") -> SafeString:
     """Return `prefix`, the error's message and its advice as HTML."""
-    text = code_spans(in_line(str(error)).removesuffix("."))
+    text = in_line(str(error)).removesuffix(".")
+    text = code_spans(text if prefix else str(capfirst(text)))
     return format_html("{}{}. {}", in_line(prefix), text, hint(error))

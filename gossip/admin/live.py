@@ -41,6 +41,13 @@ def all_members() -> list[MemberView]:
     return with_this_node(now.me, services.members("all") + services.members("absent"))
 
 
+def has_worker() -> bool:
+    """Return False if the database may lack recent changes, because no worker responds."""
+    with suppress(*NO_NODE):
+        return not services.stale_for()
+    return False
+
+
 def member_names() -> dict[str, str]:
     """Return the display name of each member by node ID, or an empty dict if no node is running."""
     views = []

@@ -29,7 +29,6 @@ from gossip.dashboard.rows import STATUS_TEXTS, display_name
 from gossip.models import PeerRow
 from gossip.services import dispatch
 from gossip.utils.escaping import in_line, literal, visible
-from gossip.utils.markup import code_spans
 
 FORGET_AT_ONCE: Final = 500
 """The maximum number of members that one "Forget members" form lists.
@@ -123,7 +122,9 @@ class MemberAdmin(MemoryListAdmin):
     def _member_row(self, request: HttpRequest, view: MemberView, me: PeerRecord) -> Model:
         shown, is_me = rows.member_row(view, me.last_seen), view.node_id == me.node_id
         status = badge(shown.status_text)
-        if may_forget(request) and not is_me and (view.silent_since or not view.linked):
+        is_forgotten = view.status == "inactive" and view.record.left is None
+        is_gone = view.silent_since or not (view.linked or is_forgotten)
+        if may_forget(request) and not is_me and is_gone:
             url = self._forget_url(request, node_id=view.node_id)
             status = format_html('{} <a href="{}" class="gossip-link">Forget…</a>', status, url)
         connection = "not responding" if view.silent_since else shown.link or "none"
@@ -204,17 +205,18 @@ class MemberAdmin(MemoryListAdmin):
     def _forget(self, request: HttpRequest, node_ids: list[str]) -> None:
         names, forgotten = live.member_names(), {}
         for node_id in node_ids:
+            name = names.get(node_id) or rows.short_id(node_id)
             try:
                 services.forget(node_id)
             except (services.UnknownMember, services.ForgetRefused) as error:
-                messages.error(request, code_spans(in_line(str(error))))
+                messages.error(request, in_line(str(error).replace(f"'{node_id}'", f"'{name}'")))
             except GossipError as error:
                 # The node is down or isn't responding, so skip the remaining members. Each further
                 # attempt could wait for a timeout.
                 messages.error(request, explain(error))
                 break
             else:
-                forgotten[node_id] = names.get(node_id) or rows.short_id(node_id)
+                forgotten[node_id] = name
         if not forgotten:
             return
         _log_forgotten(request, forgotten)

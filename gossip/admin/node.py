@@ -15,7 +15,7 @@ from gossip import services
 from gossip.admin import live
 from gossip.admin.members import may_forget, member_details
 from gossip.admin.read_only import ReadOnlyAdmin, badge, fieldset, with_note
-from gossip.core.health import Problem
+from gossip.core.health import Problem, kind_of
 from gossip.core.stats import Overview
 from gossip.dashboard import facts, rows, summaries, texts
 from gossip.dashboard.facts import Fact
@@ -140,7 +140,9 @@ def _setting_fields(configured: list[Fact], now: Overview) -> Iterator[tuple[str
     The values come from this web process, but the node may run in a separate worker process. If the
     health check reports that a setting differs between processes, add a warning to its value.
     """
-    disputed = re.findall(r"\w+", now.problems.get(Problem.SETTINGS, ""))
+    # Each process that disagrees has its own reason, but `now.problems` keeps only one of them.
+    reasons = [reason for reason in now.reasons if kind_of(reason) == Problem.SETTINGS]
+    disputed = re.findall(r"\w+", " ".join(reasons))
     for fact in configured:
         value = format_html_join("", "<div>{}</div>", zip(fact.text.splitlines()))
         if fact.setting in disputed:

@@ -16,7 +16,7 @@ from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
 from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 
-from gossip.api import policies
+from gossip.api import access_rules, policies
 from gossip.api.access_rules import OPEN_LEVELS, READ_LEVELS, AccessLevel, authorize, valid_token
 from gossip.api.exceptions import RETRY_AFTER, OtherUser, OutOfScope
 from gossip.api.middleware import NOT_LOCAL, NOT_LOCAL_HINT
@@ -148,10 +148,12 @@ class RouteGuard:
         return None
 
     def _unauthenticated(self, request: HttpRequest, need: AccessLevel, why: str) -> HttpResponse:
-        if need not in READ_LEVELS and "Gossip-Page" in request.headers:
-            # This is a write from the status page. After a 401, the browser would drop the login
-            # with which it reads that page.
-            return failure(403, why, reason="unauthenticated")
+        page = request.headers.get("Gossip-Page")
+        if page and (need not in READ_LEVELS or access_rules.bearer_token(request)):
+            # This request is from the status page or the API docs. After a 401, the browser would
+            # drop the login with which it reads that page.
+            hint = "Click Authorize at the top of this page, and enter a token." * (page == "docs")
+            return failure(403, why, reason="unauthenticated", hint=hint)
         challenge = BASIC_CHALLENGE if need in READ_LEVELS else BEARER_CHALLENGE
         return self._refuse(request, 401, why, {"WWW-Authenticate": challenge})
 

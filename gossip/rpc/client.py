@@ -11,7 +11,6 @@ from typing import Any, Final
 from weakref import WeakSet
 
 import msgspec
-from django.conf import settings
 from websockets import ConnectionClosed, ConnectionClosedOK, InvalidHandshake, InvalidStatus
 from websockets.asyncio.client import ClientConnection, connect, unix_connect
 
@@ -63,12 +62,10 @@ _log = get_logger()
 
 def no_worker(why: str = "") -> str:
     """Return the message for a worker that can't be reached. Clients may see it."""
-    # In a site with Redis, a plain `rungossip` is only a web process.
-    option = " --no-web" if settings.GOSSIP.embedded else ""
     return (
         f"no worker of this node answers{why and f' ({why})'}, so writes fail. The worker may be"
         " busy or loading its keys. If it isn't running, start `python manage.py"
-        f" rungossip{option}`"
+        " rungossip --no-web`"
     )
 
 

@@ -1,5 +1,14 @@
-// Let the browser ask before the user leaves an entry's form with unsaved changes.
+// Make "No, go back" follow its link. Django's script would go back in the history instead, which
+// after a conflict leads to the same confirmation.
+document.addEventListener("click", (event) => {
+  if (event.target.matches(".delete-entries .cancel-link")) event.stopPropagation();
+}, { capture: true });
+
 document.addEventListener("DOMContentLoaded", () => {
+  // After Back, a browser restores checkboxes by their position, where other keys may be now.
+  document.getElementById("changelist-form")?.setAttribute("autocomplete", "off");
+
+  // Let the browser ask before the user leaves an entry's form with unsaved changes.
   const form = document.getElementById("entryrow_form");
   if (!form) return;
   const contents = () => String(new URLSearchParams(new FormData(form)));

@@ -114,19 +114,22 @@ let shown = 0;
 let answered = new Date();
 let title = document.title;
 
+// Update the page, and return whether that worked.
 async function look() {
   const number = asked += 1;
   try {
     const fresh = await read(location.origin + location.pathname + location.search);
     await keepDrafts(fresh);
-    if (number < shown) return; // The page already shows a newer response.
+    if (number < shown) return true; // The page already shows a newer response.
     [shown, answered, title] = [number, new Date(), fresh.title];
     prepare(fresh);
     merge(document.body, fresh.body);
     reviewConfirmations();
     reach();
+    return true;
   } catch (status) {
     if (number > shown) reach(status === 401 || status === 403 ? "denied" : "gone");
+    return number < shown;
   }
 }
 
@@ -180,6 +183,7 @@ document.addEventListener("input", ({ target }) => {
 // A form with unsaved text has the attribute `data-draft`: the version that the text is based on.
 
 const TOKEN = "gossip-token";
+const NOT_REFRESHED = " The page couldn't be refreshed, so it may show an older value.";
 
 // The version at which each form was first focused. A user may not notice a later update.
 const focused = new WeakMap();
@@ -196,10 +200,10 @@ function say(place, text = "") {
   place.textContent = text;
 }
 
-function confirmWrite(form, removes, key, version) {
+function confirmWrite(form, removes, key, version, note) {
   const row = form.closest(".entry");
   const place = removes || row?.dataset.kept ? at("outcome") : form.querySelector(".said");
-  say(place, place.id ? `${removes ? "Deleted" : "Saved"} ${key}.` : "Saved.");
+  say(place, (place.id ? `${removes ? "Deleted" : "Saved"} ${key}.` : "Saved.") + note);
   const tag = () => rowIn(document, key)?.querySelector("form").dataset.tag;
   const shouldBeListed = !removes && !row?.dataset.kept && tag();
   confirmations.set(place, () => (tag() ? tag().startsWith(`${version}-`) : !shouldBeListed));
@@ -208,6 +212,7 @@ function confirmWrite(form, removes, key, version) {
 function reviewConfirmations() {
   for (const [place, isTrue] of confirmations) {
     if (!isTrue()) say(place, place.closest(".entry") ? "This key has changed since you saved it." : "");
+    else if (place.textContent.endsWith(NOT_REFRESHED)) place.textContent = place.textContent.replace(NOT_REFRESHED, "");
   }
 }
 
@@ -274,22 +279,28 @@ async function save(form, removes, tag) {
   const answer = await write(form, removes, tag, token).catch(() => null);
   const told = await answer?.json().catch(() => null);
   if (answer?.ok && removes) form.reset();
-  if (answer?.ok || answer?.status === 412) await look(); // Fetch the current value and its version.
+  // Fetch the current value and its version. If that fails, ignore responses to earlier requests too.
+  const isBehind = (answer?.ok || answer?.status === 412) && !(await look());
+  if (isBehind) shown = asked;
   lock(form, false);
+  // Locking a button takes its focus away. After a refusal, a second Enter must not overwrite anything.
+  if (document.activeElement === document.body || form.contains(document.activeElement)) {
+    (answer?.ok ? form.querySelector("button") : form.elements.value).focus({ preventScroll: true });
+  }
   if (answer?.status === 401 || told?.reason === "unauthenticated" || (token && told?.reason === "forbidden")) {
-    return ask(told?.message.replaceAll("`", "") ?? "");
+    return ask(plain(told?.message ?? ""));
   }
   keepToken(token);
   if (answer?.ok) {
     form.reset(); // Otherwise, the field would keep the typed text even if the value changes later.
-    confirmWrite(form, removes, key, told?.version);
+    confirmWrite(form, removes, key, told?.version, isBehind ? NOT_REFRESHED : "");
   } else if (answer?.status === 412) {
     // If the user edits the text first, the next attempt may replace only the version shown now.
     focused.delete(form);
     if ("draft" in form.dataset) form.dataset.draft = form.dataset.tag;
     const action = removes ? "Delete" : "Save";
-    say(said, conflict(form, action, uncertain.delete(form)));
-    if (form.dataset.tag) offered.set(form, action);
+    say(said, conflict(form, action, uncertain.delete(form), isBehind));
+    if (form.dataset.tag && !isBehind) offered.set(form, action);
   } else {
     if (told?.effect !== "none") uncertain.add(form);
     const why = explain(told) ?? "The node didn't respond, so your change may or may not have been saved. Check the key's value.";
@@ -298,10 +309,11 @@ async function save(form, removes, tag) {
   }
 }
 
-function conflict({ dataset: { href, tag } }, action, mayBeOwn) {
+function conflict({ dataset: { href, tag } }, action, mayBeOwn, isBehind) {
   const refused = `Nothing was ${action === "Delete" ? "deleted" : "saved"}${mayBeOwn ? " this time" : ""}, because`;
   const cause = mayBeOwn ? ", probably as a result of your earlier attempt" : "";
   if (!href) return `${refused} this key already exists${cause}. To change it, find it in the list.`;
+  if (isBehind) return `${refused} this key has changed${cause}. The page couldn't load its current value, so try again later.`;
   if (!tag) return `${refused} this key no longer exists. Save again to create it, without an expiry.`;
   const change = mayBeOwn ? `this key has changed${cause}` : "somebody else changed this key";
   return `${refused} ${change}. Its current value is shown above. ${action} again to go ahead, even if the value changes once more.`;
@@ -309,8 +321,11 @@ function conflict({ dataset: { href, tag } }, action, mayBeOwn) {
 
 // Return an error's message followed by its hint, or undefined if the node sent no error.
 function explain(error) {
-  return error?.hint ? `${error.message.replace(/\.$/, "")}. ${error.hint.replaceAll("`", "")}` : error?.message;
+  return error?.message && plain(error.hint ? `${error.message.replace(/\.$/, "")}. ${error.hint}` : error.message);
 }
+
+// Remove the backticks around a command or a name, but not those inside a quoted key.
+const plain = (text) => text.replace(/(?<=^|[ (])`([^`]+)`/g, "$1");
 
 function askForToken(said, why, retry) {
   keepToken("");
@@ -340,7 +355,7 @@ document.addEventListener("submit", (event) => {
   // A second try accepts any version, because a busy key changes before the user can click again.
   const repeats = offered.get(form) === (removes ? "Delete" : "Save");
   const tag = repeats ? "*" : form.dataset.draft ?? focused.get(form) ?? form.dataset.tag;
-  if (!removes || confirm("Delete this key on all nodes?")) save(form, removes, tag);
+  if (!removes || confirm(`Delete ${named(form.closest(".entry"))} on all nodes?`)) save(form, removes, tag);
 });
 
 // Charts

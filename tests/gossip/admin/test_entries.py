@@ -502,7 +502,7 @@ def test_changing_secret_key_invalidates_login_sessions(client: Client, settings
     assert client.get(LIST).status_code == 302
 
 
-def test_key_is_not_reported_missing_while_node_is_catching_up(client: Client) -> None:
+def test_key_is_not_reported_missing_while_node_is_catching_up(client: Client, fake) -> None:
     def page_of_missing_key() -> str:
         return client.get(f"{LIST}missing/change/", follow=True).content.decode()
 

@@ -31,7 +31,7 @@ def test_entry_list_shows_reason_instead_of_entries(client):
 def test_entry_page_redirects_with_reason_instead_of_showing_value(client):
     response = client.get(f"{ENTRIES}stored-key/change/", follow=True)
     assert response.redirect_chain == [(ENTRIES, 302)]
-    assert REASON in messages(response)[0]
+    assert REASON in messages(response)[0].lower()
     assert "stored-value" not in response.text
 
 

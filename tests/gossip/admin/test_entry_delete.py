@@ -87,7 +87,7 @@ def test_missing_key_is_already_deleted_when_tombstone_does_not_fit(client, stor
     store(Entry("a", 7_000, None))
     fake.refusal = WriteRefused("quota", "the quota is used up")
     page = client.post(DELETE, {"post": "yes"}, follow=True)
-    assert messages(page) == ["The entry is already deleted."]
+    assert messages(page) == ["The entry “a” is already deleted."]
 
 
 def test_deleting_last_page_keeps_search(client, store):

@@ -1,7 +1,9 @@
 """Adding, changing and deleting one entry in the admin, through the forms that it renders."""
 
 import time
+from datetime import UTC, datetime
 from io import BytesIO
+from unittest.mock import Mock
 from urllib.parse import unquote
 
 import pytest
@@ -326,14 +328,14 @@ def test_double_click_on_delete_reports_no_error(client, store):
     store(ORIGINAL)
     form = open_form(client, DELETE)
     form.submit(follow=False)
-    assert messages(form.submit())[1:] == ["The entry is already deleted."]
+    assert messages(form.submit())[1:] == ["The entry “k” is already deleted."]
     assert history() == ["Deleted."]
 
 
 def test_adding_existing_key_with_same_value_removes_expiry_after_confirmation(client, store):
     store(Entry("k", 5, b"1", expires_at=FAR_FUTURE))
     page = open_form(client, ADD).fill(key="k", value="1").submit()
-    assert "also removes its expiry, 2100-01-01 00:00:00 UTC" in messages(page)[0]
+    assert "but it expires at 2100-01-01 00:00:00 UTC" in messages(page)[0]
     read_form(page).submit()
     assert services.get("k").expires_at is None
 
@@ -410,3 +412,29 @@ def test_form_that_was_cut_off_stores_nothing(client: Client, fake) -> None:
     )
     assert response.status_code == 400
     assert "limit" not in fake._entries
+
+
+def test_repeated_save_shows_delayed_expiry_and_blames_nobody(client, store):
+    store(ORIGINAL)
+    form = open_form(client, CHANGE).fill(value="1", as_text=False, expiry="2100-01-01 00:00")
+    store(Entry("k", 7, b"1", expires_at=FAR_FUTURE + 7_600))
+    [message] = messages(form.submit())
+    assert "already has this value, but it expires at 2100-01-01 00:00:07 UTC" in message
+
+
+@pytest.mark.parametrize("error", [None, services.NoEngine])
+def test_missing_entry_is_not_called_deleted_without_worker(client, monkeypatch, error):
+    monkeypatch.setattr(services, "stale_for", Mock(return_value=3.0, side_effect=error))
+    page = client.get(CHANGE, follow=True)
+    assert "can't tell whether “k” exists" in messages(page)[0]
+
+
+@pytest.mark.parametrize(
+    ("typed", "hours"), [("07:30:00 UTC", 7.5), ("01:30:00 EDT", 5.5), ("01:30:00 EST", 6.5)]
+)
+def test_expiry_may_end_with_name_of_time_zone(client, fake, settings, typed, hours):
+    settings.TIME_ZONE = "America/New_York"
+    # The clocks go back on this day, so 01:30 occurs twice.
+    open_form(client, ADD).fill(key="k", value="1", expiry=f"2030-11-03 {typed}").submit()
+    midnight = datetime(2030, 11, 3, tzinfo=UTC).timestamp()
+    assert round((services.get("k").expires_at / 1000 - midnight) / 3600, 1) == hours

@@ -12,11 +12,11 @@ MEMBERS = "/admin/gossip/peerrow/"
 
 @pytest.mark.parametrize("refused", ["0xconnected", "0xunknown"])
 def test_forget_reports_refused_member_and_continues_with_next(client, fake, refused):
-    fake.know("0xconnected")
+    fake.know("0xconnected", name="connected")
     fake.know("0xlost", "lost")
     data = {"node_id": [refused, "0xlost"]}
     response = client.post(f"{MEMBERS}forget/", data, follow=True)
-    assert refused in messages(response)[0]
+    assert refused.removeprefix("0x") in messages(response)[0]
     assert [view.node_id for view in fake.views] == ["0xconnected"]
 
 

@@ -90,3 +90,20 @@ def test_bulk_delete_does_not_claim_that_key_is_deleted(pages, key):
         page.get_by_role("button", name="Delete them").click()
     expect(page.locator(".messagelist .error")).to_contain_text("worker")
     assert "already deleted" not in page.inner_text(".messagelist")
+
+
+def test_missing_entry_is_not_called_deleted(pages):
+    page = pages["node"].context.new_page()
+    page.goto(pages["node"].url.replace("noderow/", "entryrow/elsewhere/change/"))
+    expect(page.locator(".messagelist")).to_contain_text("can't tell whether “elsewhere” exists")
+
+
+def test_pages_give_one_command_for_worker_and_show_no_backticks(pages):
+    page, root = pages["node"].context.new_page(), pages["node"].url.partition("admin/")[0]
+    admin = (f"admin/gossip/{name}row/" for name in ("node", "peer", "entry", "history"))
+    views = (f"?view={name}" for name in ("overview", "members", "keys", "history"))
+    for path in *admin, *views:
+        page.goto(root + path)
+        text = page.text_content("body")
+        assert "`" not in text, path
+        assert text.count("manage.py rungossip") == text.count("rungossip --no-web"), path

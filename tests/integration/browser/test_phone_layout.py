@@ -40,7 +40,7 @@ def node(
 @pytest.fixture(scope="module")
 def visit(browser: Browser, node: NodeProcess) -> Iterator[Visit]:
     visit = Visit(browser, node.port, viewport={"width": WIDTH, "height": 740})
-    visit.confirms = "Delete this key on all nodes?"
+    visit.confirms = r"Delete .+ on all nodes\?"
     logged_in(visit).get_by_role("button", name="Log out").wait_for()
     yield visit
     visit.close()

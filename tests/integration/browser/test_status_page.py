@@ -223,7 +223,7 @@ def test_key_can_be_added_edited_and_deleted(cluster: Cluster, visit: Open) -> N
     row.get_by_role("button", name="Save").click()
     expect(row.locator("pre")).to_have_text("[\n  2\n]")
     eventually(lambda: reader.data()["by/hand"] == [2])
-    visited.confirms = "Delete this key on all nodes?"
+    visited.confirms = r"Delete .+ on all nodes\?"
     row.get_by_role("button", name="Delete").click()
     expect(row).to_have_count(0)
     eventually(lambda: "by/hand" not in reader.data())

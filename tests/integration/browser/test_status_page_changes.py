@@ -30,7 +30,7 @@ def node(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator
 def visit(browser: Browser, node: NodeProcess) -> Iterator[Visit]:
     visit = Visit(browser, node.port, locale="en-GB", timezone_id="UTC")
     visit.silence_expected = True
-    visit.confirms = "Delete this key on all nodes?"
+    visit.confirms = r"Delete .+ on all nodes\?"
     yield visit
     visit.close()
 
@@ -111,7 +111,7 @@ def test_rejected_token_is_requested_again(browser: Browser, tmp_path) -> None:
         node.client.request("PUT", "/gossip/data/k", b"1", Authorization=f"Bearer {TOKEN}")
         login = {"username": "anybody", "password": READ_TOKEN}
         visit = Visit(browser, node.port, http_credentials=login)
-        visit.silence_expected, visit.confirms = True, "Delete this key on all nodes?"
+        visit.silence_expected, visit.confirms = True, r"Delete .+ on all nodes\?"
         row = expanded(visit.open("?view=keys"), "k")
         row.get_by_role("button", name="Delete").click()
         prompt = row.get_by_label("Type a token")

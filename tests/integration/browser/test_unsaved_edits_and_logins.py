@@ -1,10 +1,12 @@
 """Writing from the status page and the API docs, in one process and under Daphne with a worker."""
 
+import json
 from contextlib import ExitStack, closing
 
 import pytest
 from playwright.sync_api import expect
 
+from gossip.dashboard.queries import ROWS
 from tests.support.clients.chromium import Visit
 from tests.support.network.ports import free_port
 from tests.support.nodes.multi_process_node import ScaledNode
@@ -33,7 +35,7 @@ def node(browser, request, tmp_path_factory):
 @pytest.fixture
 def visit(browser, node):
     with closing(Visit(browser, node.port)) as visit:
-        visit.silence_expected, visit.confirms = True, "Delete this key on all nodes?"
+        visit.silence_expected, visit.confirms = True, r"Delete .+ on all nodes\?"
         # Log in once, as a person does. Playwright's `http_credentials` would log in again whenever
         # the browser has dropped the login.
         visit.page.goto(f"http://anybody:{TOKEN}@localhost:{node.port}/")
@@ -202,3 +204,104 @@ def test_api_docs_show_curl_command_for_endless_stream(visit, node, stream):
     expect(block.locator(".curl-command")).to_contain_text("curl -N")
     expect(block.locator(".curl-command")).to_contain_text(f":{node.port}/gossip/{stream}")
     expect(block.locator(".loading-container")).to_have_count(0)
+
+
+def fail_refreshes(page):
+    page.route(lambda url: "view=keys" in url, lambda route: route.abort())
+
+
+def test_saved_message_says_that_refresh_failed_until_page_recovers(visit, node):
+    row = opened(visit, node, "unrefreshed")
+    fail_refreshes(visit.page)
+    save(row, "2")
+    expect(row.locator(".said")).to_contain_text("Saved. The page couldn't be refreshed")
+    visit.page.unroute_all()
+    expect(row.locator("pre")).to_have_text("2")
+    expect(row.locator(".said")).to_have_text("Saved.")
+
+
+def test_conflict_without_refresh_does_not_offer_to_overwrite_unseen_value(visit, node):
+    row = opened(visit, node, "unseen")
+    row.get_by_label("New value").fill("3")
+    fail_refreshes(visit.page)
+    put(node, "unseen", 2)
+    for _ in range(2):
+        with visit.page.expect_response(lambda response: response.status == 412):
+            save(row)
+        expect(row.locator(".said")).to_contain_text("couldn't load its current value")
+    assert stored(node, "unseen") == 2
+
+
+def test_focus_is_on_save_after_success_and_on_value_after_refusal(visit, node):
+    row = opened(visit, node, "keyboard")
+    value, button = row.get_by_label("New value"), row.get_by_role("button", name="Save")
+    value.fill("2")
+    button.press("Enter")
+    expect(row.locator(".said")).to_have_text("Saved.")
+    expect(button).to_be_focused()
+    value.fill("4")
+    put(node, "keyboard", 3)
+    button.press("Enter")
+    expect(row.locator(".said")).to_contain_text("somebody else")
+    expect(value).to_be_focused()
+
+
+def test_delete_confirmation_names_key(visit, node):
+    visit.confirms = r"Delete named on all nodes\?"
+    opened(visit, node, "named").get_by_role("button", name="Delete").click()
+    expect(visit.page.locator("#outcome")).to_have_text("Deleted named.")
+
+
+def test_page_of_folders_says_that_more_may_follow(visit, node):
+    keys = ["mixed/a/k", *(f"mixed/k{number}" for number in range(ROWS)), "mixed/users/k"]
+    body = json.dumps({"writes": [{"key": key, "value": 1} for key in keys]}).encode()
+    assert node.client.request("POST", "/gossip/batch", body, **BEARER).status == 200
+    page = visit.open("?view=keys&prefix=mixed/")
+    page.locator("#more-folders a").click()
+    expect(page.locator("#folders")).to_contain_text("users/")
+    expect(page.locator("#more-folders")).to_have_count(0)
+
+
+def executed(visit, operation, **parameters):
+    """Run an operation in the API docs, and return its section."""
+    block = visit.open("api/docs", live=False).locator(f"#operations-{operation}")
+    block.locator(".opblock-summary-control").click()
+    block.get_by_role("button", name="Try it out").click()
+    for name, value in parameters.items():
+        block.locator(f"[data-param-name={name}] input").fill(value)
+    block.get_by_role("button", name="Execute").click()
+    return block
+
+
+def test_write_from_api_docs_before_authorize_keeps_login(visit):
+    block = executed(visit, "data-post_gossip_batch")
+    response = block.locator(".live-responses-table").first
+    expect(response).to_contain_text("Click Authorize")
+    expect(response).not_to_contain_text("proxy")
+    expect(block.locator(".curl-command")).not_to_contain_text("Gossip-Page")
+    assert visit.page.evaluate("fetch('/gossip/data').then(answer => answer.status)") == 200
+
+
+def test_short_response_in_api_docs_is_plain_and_uncovered_on_phone(visit, node):
+    put(node, "short", 1)
+    visit.page.set_viewport_size({"width": 390, "height": 800})
+    block = executed(visit, "data-get_gossip_data__key_", key="short")
+    body = block.locator(".live-responses-table .highlight-code").first
+    expect(body).to_contain_text("data")
+    # Highlighting would add an element for each token, which takes seconds for a long listing.
+    expect(body.locator("pre span")).to_have_count(0)
+    bottom = body.locator("pre").evaluate("""pre => {
+        const text = document.createRange();
+        text.selectNodeContents(pre);
+        return text.getBoundingClientRect().bottom;
+    }""")
+    assert bottom <= body.get_by_role("button", name="Download").bounding_box()["y"]
+
+
+@pytest.mark.parametrize("width", [375, 800])
+def test_members_show_version_region_and_data_on_narrow_screen(visit, width):
+    visit.page.set_viewport_size({"width": width, "height": 800})
+    page = visit.open("?view=members")
+    expect(page.locator(".member [data-label=Version]")).to_be_in_viewport(ratio=1)
+    for name in "Version", "Region", "Data":
+        expect(page.get_by_role("columnheader", name=name)).to_be_in_viewport(ratio=1)

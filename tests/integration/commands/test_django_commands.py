@@ -255,7 +255,9 @@ def test_web_process_with_redis_and_no_worker_suggests_rungossip(clone, server):
     web = clone.start(f"GOSSIP_REDIS_URL={server.url} {DAPHNE} -p {port}")
     refused = Client(port).post("colour", "blue")
     assert refused.status == 503
-    advice = "busy or loading its keys. If it isn't running, start `python manage.py rungossip`"
+    advice = (
+        "busy or loading its keys. If it isn't running, start `python manage.py rungossip --no-web`"
+    )
     assert advice in refused.json["message"]
     assert advice in web.events("worker_missing")[0]
 

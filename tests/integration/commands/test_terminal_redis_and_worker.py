@@ -14,7 +14,7 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
-START_WORKER = "If it isn't running, start `python manage.py rungossip`"
+START_WORKER = "If it isn't running, start `python manage.py rungossip --no-web`"
 
 
 @pytest.fixture

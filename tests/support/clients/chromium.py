@@ -1,5 +1,6 @@
 """Opens a node's pages in Chromium, and records errors and requests to other hosts."""
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -59,7 +60,7 @@ class Visit:
         self.complaints: list[str] = []
         self.silence_expected = False
         self.confirms = ""
-        """The text of a confirmation dialog to accept. Any other dialog fails the test."""
+        """A pattern for the confirmation dialog to accept. Any other dialog fails the test."""
         self.page.on("request", self._asked)
         self.page.on("console", self._said)
         self.page.on("pageerror", lambda error: self.complaints.append(str(error)))
@@ -100,7 +101,7 @@ class Visit:
             self.complaints.append(message.text)
 
     def _interrupted(self, dialog: Any) -> None:
-        if dialog.message == self.confirms:
+        if self.confirms and re.fullmatch(self.confirms, dialog.message):
             dialog.accept()
             return
         self.complaints.append(f"dialog: {dialog.message}")

@@ -160,13 +160,13 @@ class EntryAdmin(GossipAdmin):
         if _is_damaged(literal(object_id)):
             raise Unsure("damaged", f"the stored entry of {object_id!r} is damaged")
         row = super().get_object(request, literal(object_id), from_field)
+        if row is None and not has_caught_up():
+            raise Unsure("behind", NOT_CAUGHT_UP)
         if row is None and not has_worker():
             raise services.Unavailable(
                 f"this node can't tell whether “{object_id}” exists, because its worker doesn't"
                 " respond"
             )
-        if row is None and not has_caught_up():
-            raise Unsure("behind", NOT_CAUGHT_UP)
         if row is not None:
             row.key, row.value = alias(row.key), row.value and in_text(row.value)
         return row
@@ -314,6 +314,7 @@ class EntryAdmin(GossipAdmin):
     def render_delete_form(self, request: HttpRequest, context: dict[str, Any]) -> HttpResponse:
         """Show the value on the confirmation page, if the user may view it."""
         row = context["object"]
+        context["may_view"] = self.has_view_or_change_permission(request, row)
         if has_value(row) and self.has_view_permission(request, row):
             context["value"] = for_editing(row.value)[0]
         return super().render_delete_form(request, context)

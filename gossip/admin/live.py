@@ -44,6 +44,8 @@ def all_members() -> list[MemberView]:
 def has_worker() -> bool:
     """Return False if the database may lack recent changes, because no worker responds."""
     with suppress(*NO_NODE):
+        # This call has no cached result, so it notices a worker that has only just begun to hang.
+        services.members("absent")
         return not services.stale_for()
     return False
 

@@ -122,8 +122,7 @@ class MemberAdmin(MemoryListAdmin):
     def _member_row(self, request: HttpRequest, view: MemberView, me: PeerRecord) -> Model:
         shown, is_me = rows.member_row(view, me.last_seen), view.node_id == me.node_id
         status = badge(shown.status_text)
-        is_forgotten = view.status == "inactive" and view.record.left is None
-        is_gone = view.silent_since or not (view.linked or is_forgotten)
+        is_gone = view.silent_since or not (view.linked or view.forgotten)
         if may_forget(request) and not is_me and is_gone:
             url = self._forget_url(request, node_id=view.node_id)
             status = format_html('{} <a href="{}" class="gossip-link">Forget…</a>', status, url)

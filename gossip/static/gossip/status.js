@@ -293,6 +293,7 @@ async function save(form, removes, tag) {
   keepToken(token);
   if (answer?.ok) {
     form.reset(); // Otherwise, the field would keep the typed text even if the value changes later.
+    if (isBehind) uncertain.add(form); // The form still has the version from before this write.
     confirmWrite(form, removes, key, told?.version, isBehind ? NOT_REFRESHED : "");
   } else if (answer?.status === 412) {
     // If the user edits the text first, the next attempt may replace only the version shown now.

@@ -416,7 +416,7 @@ def test_form_that_was_cut_off_stores_nothing(client: Client, fake) -> None:
 
 def test_repeated_save_shows_delayed_expiry_and_blames_nobody(client, store):
     store(ORIGINAL)
-    form = open_form(client, CHANGE).fill(value="1", as_text=False, expiry="2100-01-01 00:00")
+    form = open_form(client, CHANGE).fill(value="1", expiry="2100-01-01 00:00")
     store(Entry("k", 7, b"1", expires_at=FAR_FUTURE + 7_600))
     [message] = messages(form.submit())
     assert "already has this value, but it expires at 2100-01-01 00:00:07 UTC" in message
@@ -435,6 +435,14 @@ def test_missing_entry_is_not_called_deleted_without_worker(client, monkeypatch,
 def test_expiry_may_end_with_name_of_time_zone(client, fake, settings, typed, hours):
     settings.TIME_ZONE = "America/New_York"
     # The clocks go back on this day, so 01:30 occurs twice.
-    open_form(client, ADD).fill(key="k", value="1", expiry=f"2030-11-03 {typed}").submit()
-    midnight = datetime(2030, 11, 3, tzinfo=UTC).timestamp()
-    assert round((services.get("k").expires_at / 1000 - midnight) / 3600, 1) == hours
+    open_form(client, ADD).fill(key="k", value="1", expiry=f"2100-11-07 {typed}").submit()
+    midnight = datetime(2100, 11, 7, tzinfo=UTC).timestamp()
+    written = services.get("k")
+    expiry = time.time() + (written.expires_at - written.timestamp) / 1000
+    assert round((expiry - midnight) / 3600, 1) == hours
+
+
+def test_cancel_link_leads_to_page_that_user_may_open(client, store):
+    store(ORIGINAL)
+    assert link(client.get(DELETE), "No, go back").startswith("../change/")
+    assert link(logged_in("delete").get(DELETE), "No, go back") == "/admin/"

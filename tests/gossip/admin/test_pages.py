@@ -62,7 +62,7 @@ def test_member_list_shows_problems_first_and_offers_forget_only_for_disconnecte
     fake.set_overview(me=msgspec.structs.replace(ME, name="me", tags={"own": "yes"}))
     fake.know("0xa", name="a", last_seen=NOW - 3_000)
     fake.views = [msgspec.structs.replace(fake.views[0], linked=True, encryption="none")]
-    fake.know("0x1", "inactive", name="b", left=NOW, last_seen=NOW - 9_000)
+    fake.know("0x1", "inactive", name="b", last_seen=NOW - 9_000)
     fake.know("0x2", "lost", name="z", last_seen=NOW - 5_000)
     rows = table(client.get(MEMBERS).text)
     assert [(it["Member"], it["Status"], it["Connection"], it["Last seen"]) for it in rows] == [
@@ -446,8 +446,9 @@ def test_node_page_marks_settings_that_differ_in_several_processes(client, fake)
 
 
 def test_forget_is_offered_for_member_that_left_but_not_for_forgotten_one(client, fake):
-    fake.know("0xleft", "inactive", left=1)
     fake.know("0xforgotten", "inactive")
+    fake.views = [msgspec.structs.replace(fake.views[0], forgotten=True)]
+    fake.know("0xleft", "inactive")
     page = client.get("/admin/gossip/peerrow/").text
     assert re.findall(r"forget/\?node_id=(\w+)", page) == ["0xleft"]
 

@@ -194,3 +194,10 @@ def test_departed_member_counts_as_absent_until_rejoined_or_forgotten() -> None:
     assert counts() == (0, 1)
     subject.handle(ForgetRequested("b"))
     assert counts() == (0, 0)
+
+
+def test_view_shows_which_departed_member_was_forgotten() -> None:
+    subject = listening()
+    deliver_rows(subject, *(row(record(name, left=WALL + GONE)) for name in "ab"))
+    subject.handle(ForgetRequested("b"))
+    assert [view.node_id for view in subject.node.members() if view.forgotten] == ["b"]

@@ -444,5 +444,5 @@ def test_expiry_may_end_with_name_of_time_zone(client, fake, settings, typed, ho
 
 def test_cancel_link_leads_to_page_that_user_may_open(client, store):
     store(ORIGINAL)
-    assert link(client.get(DELETE), "No, go back").startswith("../change/")
+    assert link(client.get(DELETE), "No, go back").startswith(CHANGE)
     assert link(logged_in("delete").get(DELETE), "No, go back") == "/admin/"

@@ -101,7 +101,7 @@ class Visit:
             self.complaints.append(message.text)
 
     def _interrupted(self, dialog: Any) -> None:
-        if self.confirms and re.fullmatch(self.confirms, dialog.message):
+        if re.fullmatch(self.confirms, dialog.message):
             dialog.accept()
             return
         self.complaints.append(f"dialog: {dialog.message}")

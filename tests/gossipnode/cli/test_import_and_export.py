@@ -456,7 +456,7 @@ def test_import_with_data_dir_writes_to_local_database(tmp_path: Path) -> None:
     "arguments",
     [
         *(
-            [option, "x", name, *["new"] * (name in {"backup", "token"})]
+            [option, "x", name, *["new"] * (name in {"backup", "grant", "revoke", "token"})]
             for option in ("--url", "--token")
             for name in DJANGO_COMMANDS
             if name not in BY_URL

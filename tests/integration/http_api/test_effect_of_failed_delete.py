@@ -24,8 +24,8 @@ def test_delete_of_missing_key_reports_whether_tombstone_was_stored(node: NodePr
     assert delete("conditional", "?ifVersion=5") == ("none", False)
     assert delete(FOREIGN) == ("none", False)
 
-    # Use up the share of the quota that the tombstones of missing keys may have.
-    for number in range(1_000):
+    # Fill the store until it refuses the tombstone of a missing key.
+    for number in range(5_000):
         if (refused := client.delete(key := f"{number:0500}")).status != 404:
             break
     assert (refused.status, refused.effect, key in client.state()) == (507, "none", False)

@@ -69,7 +69,8 @@ def test_checker_detects_lost_delete_from_client_history_alone(
 
 @pytest.mark.parametrize("copies", [(), (AskForCopies(),)], ids=["without copies", "with copies"])
 def test_random_workload_stays_consistent_when_quota_has_no_room_for_tombstones(copies) -> None:
-    fill = (Write("n000", f"never set/{number}", None) for number in range(100))
+    # These deletes all fit, and leave room for only three more.
+    fill = (Write("n000", f"never set/{number}", None) for number in range(270))
     operations = (*copies, *fill, Load(2.0), Run(40.0), *LOAD_DURING_PARTITION)
     cluster = scenario(operations, max_state_bytes=100_000, max_state_is_default=False).run()
     assert "quota" in cluster.world.ledger.refused

@@ -141,9 +141,9 @@ def test_deletes_free_quota_while_tombstones_stay_for_grace_period() -> None:
 
     first = fill("first")
     write_all(cluster, "n000", first, None)
-    assert (len(first), words(host)) == (196, ["tombstones"])
+    assert (len(first), words(host)) == (196, [])
     second = fill("second")
-    assert len(second) == 98
+    assert (len(second), words(host)) == (98, ["quota", "tombstones"])
     assert "196 remembered deletes" in reasons(host)[0]
     assert all(each.node.get(key) for key in first for each in cluster.up)
     cluster.run(grace + 20)

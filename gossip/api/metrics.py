@@ -24,8 +24,7 @@ from prometheus_client.core import (
 )
 
 from gossip import __version__, services
-from gossip.core.links import Encryption
-from gossip.core.stats import COUNTERS, MemberFilter, MemberView, Overview
+from gossip.core.stats import COUNTERS, Encryption, MemberFilter, MemberView, Overview
 from gossip.services import Distribution, Vitals
 from gossip.services.cluster import find_members
 from gossip.utils.stderr import STDERR

@@ -93,7 +93,9 @@ class Context:
         self.rules = config.admission
         self.stats = Stats()
         self.links = Links()
-        self.encoder = Encoder(config, rng, lambda: (self.now.wall, self.updates))
+        self.encoder = Encoder(
+            config.node_id, config.limits.frame_sent, rng, lambda: (self.now.wall, self.updates)
+        )
         self.me = PeerRecord(
             node_id=config.node_id,
             public_key=config.public_key,

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 from math import inf
-from typing import Literal
 
 import msgspec
 
@@ -15,8 +14,7 @@ SETTLED_AGE = 10.0
 """The age in seconds at which a link counts as stable. For example, when `Overlay` trims surplus
 connections in a large cluster, it chooses among the stable links."""
 
-Encryption = Literal["keys", "tls", "none"]
-"""How a link is encrypted: with keys from the gossip handshake, only with TLS, or not at all."""
+from gossip.core.stats import Encryption
 
 
 class PeerCredentials(msgspec.Struct, frozen=True):

@@ -15,9 +15,9 @@ from django.core.exceptions import SynchronousOnlyOperation
 from django.db import connections
 
 from gossip.core.errors import ConfigurationError, Unavailable
+from gossip.core.health import Mark
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.steps import STEP_BYTES
-from gossip.rpc.protocol import WORKER
 from gossip.runtime.interfaces import STEP
 from gossip.runtime.readers import SynchronousReader
 from gossip.stores.damage import gap
@@ -188,7 +188,7 @@ class DirectReads(SynchronousReader):
     damaged, or if the database may be missing a requested key.
     """
 
-    stale = WORKER
+    stale = Mark.WORKER
 
     def __init__(self, alias: str) -> None:
         self._alias = alias

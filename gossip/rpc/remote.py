@@ -16,7 +16,7 @@ from gossip.core.health import Mark, Problem
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberFilter, MemberView, Overview
-from gossip.core.user_messages import Outgoing
+from gossip.core.user_messages.items import Outgoing
 from gossip.rpc.client import RpcClient, no_worker
 from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.forwarding import ForwardingHub

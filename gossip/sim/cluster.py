@@ -14,7 +14,7 @@ from gossip.core.effects import NoticeKind
 from gossip.core.events import KeyWrite, RequestId, SendRequested
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
-from gossip.core.user_messages import Outgoing
+from gossip.core.user_messages.items import Outgoing
 from gossip.sim.clients import Clients
 from gossip.sim.conditions import Conditions
 from gossip.sim.history import FaultKind, InjectedFault

@@ -18,8 +18,8 @@ from django.db import DatabaseError, connections
 from django.db.models import Exists, OuterRef, QuerySet
 
 from gossip.core.abbreviation import abbreviate
-from gossip.core.client_rules import QUOTA_TOO_SMALL
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.quota import QUOTA_TOO_SMALL
 from gossip.models import DamagedRow, EntryRow
 from gossip.stores.entry_row import Row
 from gossip.stores.errors import REPLACE_FILE, explaining_errors

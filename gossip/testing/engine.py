@@ -10,7 +10,7 @@ from gossip.core.members.member import Status
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import MemberView
-from gossip.core.user_messages import DeliveredMessage, DeliveryGap, Outgoing
+from gossip.core.user_messages.items import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.runtime.driver import Driver, JournalFactory
 from gossip.runtime.in_process import InProcessNode
 from gossip.runtime.instruments import Histogram

@@ -391,7 +391,8 @@ class LegacyNodes:
 
     def leave(self) -> None:
         """Tell legacy nodes that this node leaves."""
-        self._context.send(self._context.links.legacy(), self._context.encoder.leave())
+        ttl = self._config.hops_left(self._config.max_ttl)
+        self._context.send(self._context.links.legacy(), self._context.encoder.leave(ttl))
 
     def may_be_silent(self, link: Link) -> bool:
         """Whether this link may stay silent because its peer is, or may be, a legacy node.

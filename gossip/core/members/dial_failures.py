@@ -13,6 +13,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from gossip.core.context import CloseCode
+from gossip.core.members.rejections import NEW_ID
 from gossip.core.wire import addresses
 
 OURSELVES: Final = "this node itself answers there"
@@ -40,7 +41,6 @@ CLOSE_REASONS: Final = {
 SAME_KEY: Final = (
     "Give both nodes the same key (GOSSIP_CLUSTER_KEYS_FILE) and cluster name (GOSSIP_CLUSTER)."
 )
-NEW_ID: Final = "Give one node another NODE_ID or, if that isn't set, an empty data directory."
 
 ABSENT: Final = re.compile(
     "^(connection refused$|no answer|it is not ready)|before a join|connection reset|no route"

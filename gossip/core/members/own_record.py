@@ -16,9 +16,9 @@ import msgspec
 
 from gossip.core.context import Context
 from gossip.core.effects import NoticeKind
-from gossip.core.members.dial_failures import NEW_ID
 from gossip.core.members.member import Verdict, incarnation_of, row_version
 from gossip.core.members.record import NodeKey, PeerRecord
+from gossip.core.members.rejections import NEW_ID
 from gossip.core.members.row_delta import to_delta
 from gossip.core.members.tags import notify_change
 from gossip.core.replica.broadcast import Broadcaster

@@ -9,6 +9,8 @@ from typing import Final
 _TAMPERING: Final = (
     "If this continues, check that node, and any proxy or other device between the two nodes."
 )
+NEW_ID: Final = "Give one node another NODE_ID or, if that isn't set, an empty data directory."
+"""The remedy for two nodes that have the same ID."""
 
 NO_KEY: Final = (
     "it has no cluster key. Set GOSSIP_CLUSTER_KEYS_FILE there to a copy of this node's key file."

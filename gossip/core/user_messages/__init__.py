@@ -20,7 +20,3 @@ receiving node, `gossip.runtime.streams.listeners` delivers the message to its l
 
 Start reading at `UserMessages` in `outbound`.
 """
-
-from gossip.core.user_messages.items import DeliveredMessage, DeliveryGap, Outgoing
-
-__all__ = ["DeliveredMessage", "DeliveryGap", "Outgoing"]

@@ -7,7 +7,6 @@ from typing import Any
 from msgspec import UNSET, Raw
 from msgspec.structs import asdict
 
-from gossip.core.config import Config
 from gossip.core.limits import Limits
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
@@ -22,21 +21,25 @@ class Encoder:
     Messages that only gossipnode nodes understand (exchanges) are encoded by `framed` instead.
     """
 
-    def __init__(self, config: Config, rng: Random, stamp: Callable[[], tuple[int, int]]) -> None:
+    def __init__(
+        self, node_id: str, page_size: int, rng: Random, stamp: Callable[[], tuple[int, int]]
+    ) -> None:
         """Create an encoder.
+
+        `page_size` is the size in bytes above which a list is split into several frames.
 
         `rng` makes the message IDs unpredictable, so that another node can't use an ID first and
         have our frame dropped as a duplicate. `stamp` returns the Unix time in milliseconds, and
         the number of updates that this node has applied.
         """
-        self._config = config
+        self._page_size = page_size
         self._rng = rng
         self._stamp = stamp
         self._own_id = f"{rng.getrandbits(48):012x}-"
         self._count = 0
         self.last_id = ""
         """Message id of the newest frame."""
-        self._from = b',"from":' + to_json(config.node_id) + b',"data":'
+        self._from = b',"from":' + to_json(node_id) + b',"data":'
 
     def is_own(self, message_id: str) -> bool:
         """Whether this encoder generated the message ID."""
@@ -91,12 +94,11 @@ class Encoder:
         """
         dialable = (each for each in records if _legacy_safe(each.gossip_endpoint))
         named = (to_json(WireRecord(id=each.node_id, **_description(each))) for each in dialable)
-        for page in pages(named, self._config.limits.frame_sent):
+        for page in pages(named, self._page_size):
             yield self._frame(b"join", b'{"type":"peer_discovery","peers":[%b]}' % b",".join(page))
 
-    def leave(self) -> bytes:
+    def leave(self, ttl: int) -> bytes:
         """Return the `leave` frame for legacy peers."""
-        ttl = self._config.hops_left(self._config.max_ttl)
         return self._frame(b"leave", b'{"reason":"shutdown"}', ttl)
 
     def signed_leave(self, row: Entry, hops: int) -> bytes:
@@ -119,7 +121,7 @@ class Encoder:
 
     def sync(self, entries: Iterable[bytes], hops: int | None) -> Iterator[bytes]:
         """Yield `sync` frames that push these entries, each within the frame size limit."""
-        for page in pages(entries, self._config.limits.frame_sent):
+        for page in pages(entries, self._page_size):
             yield self._frame(b"sync", b"[%b]" % b",".join(page), hops=hops)
 
 

@@ -12,8 +12,8 @@ from gossip.core.events import LinkBlocked, LinkId, LinkWritable, SendRequested
 from gossip.core.limits import Limits
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.record import NodeKey, bound_id
-from gossip.core.user_messages import DeliveryGap, Outgoing
 from gossip.core.user_messages.inbound import MAX_FRESH_AGE
+from gossip.core.user_messages.items import DeliveryGap, Outgoing
 from gossip.core.user_messages.outbound import signed_text
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MAX_POST_ITEMS, Ack, Post, Round

@@ -17,6 +17,7 @@ HEAD = """
 import logging
 from gossip.core.effects import Notice, NoticeKind
 from gossip.runtime import logs
+from gossip.runtime.notices import log_notice
 from gossip.utils.log import get_logger
 log = get_logger()
 """
@@ -45,9 +46,9 @@ def test_peers_are_called_by_name_even_in_events_that_have_only_their_id():
     )
     assert lines(
         f"refused = Notice(NoticeKind.INPUT_REFUSED, {ID!r}, 'Ignored a frame.')\n"
-        "logs.log_notice(refused)\n"
-        f"logs.log_notice(Notice(NoticeKind.PEER_JOINED, {ID!r}, 'ws://a/ws', 'web-1'))\n"
-        "logs.log_notice(refused)"
+        "log_notice(refused)\n"
+        f"log_notice(Notice(NoticeKind.PEER_JOINED, {ID!r}, 'ws://a/ws', 'web-1'))\n"
+        "log_notice(refused)"
     ) == [
         refused.format("0x01234567…abcdef"),
         "INFO    web-1 joined.",
@@ -67,7 +68,7 @@ def test_oldest_name_is_forgotten_when_limit_is_exceeded():
 def test_control_characters_from_peers_and_libraries_are_escaped():
     output = run(
         f"text = {HOSTILE!r}\n"
-        "logs.log_notice(Notice(NoticeKind.PEER_UPDATED, 'a', text, text))\n"
+        "log_notice(Notice(NoticeKind.PEER_UPDATED, 'a', text, text))\n"
         "log.warning(text, field=text); logging.getLogger(text).error(text)\n"
         "log.info('listening', url=text)\n"
         "from gossip.runtime.console import console\n"

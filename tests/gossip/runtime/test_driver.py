@@ -48,7 +48,7 @@ from gossip.core.events import (
 )
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.user_messages import Outgoing
+from gossip.core.user_messages.items import Outgoing
 from gossip.runtime.connections import HIGH_WATER
 from gossip.runtime.driver import SLICE_EVENTS, Driver
 from gossip.runtime.interfaces import DialRefused, Hub, TakenOver

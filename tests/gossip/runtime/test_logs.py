@@ -161,11 +161,12 @@ def test_blocked_stderr_makes_warning_calls_wait_but_not_info_calls():
     joined, removed = logged(
         "import os, threading; from gossip.utils import stderr; stderr.WRITE_TIMEOUT = 60\n"
         "from gossip.core.effects import Notice, NoticeKind\n"
+        "from gossip.runtime.notices import log_notice\n"
         "read, write = threading.Event(), os.write\n"
         "os.write = lambda *given: write(*given) if read.wait(10) else os._exit(1)\n"
-        "logs.log_notice(Notice(NoticeKind.PEER_JOINED, 'a', ''))\n"
+        "log_notice(Notice(NoticeKind.PEER_JOINED, 'a', ''))\n"
         "threading.Timer(0.1, read.set).start()\n"
-        "logs.log_notice(Notice(NoticeKind.PEER_REMOVED, 'a', '')); os._exit(0)"
+        "log_notice(Notice(NoticeKind.PEER_REMOVED, 'a', '')); os._exit(0)"
     )
     assert "event=peer_joined" in joined
     assert "event=peer_removed" in removed

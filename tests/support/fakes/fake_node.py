@@ -15,7 +15,7 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberFilter, MemberView, Overview
-from gossip.core.user_messages import DeliveredMessage, Outgoing
+from gossip.core.user_messages.items import DeliveredMessage, Outgoing
 from gossip.runtime.history import History, Record
 from gossip.runtime.instruments import Vitals
 from gossip.runtime.interfaces import STEP, Hub

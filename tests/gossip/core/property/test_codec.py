@@ -74,7 +74,7 @@ records = st.builds(
 
 
 def encoder() -> Encoder:
-    return Encoder(config(), Random(1), lambda: (5, 6))
+    return Encoder(config().node_id, config().limits.frame_sent, Random(1), lambda: (5, 6))
 
 
 def said(exchange: Exchange) -> Body:

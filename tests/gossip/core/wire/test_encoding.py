@@ -1,7 +1,6 @@
 """Tests of the wire format of entries and frames."""
 
 from random import Random
-from typing import Any
 
 import msgspec
 import pytest
@@ -23,7 +22,7 @@ from gossip.core.wire.messages import (
     Roots,
     Round,
 )
-from tests.support.core.core_harness import config, strict_json
+from tests.support.core.core_harness import strict_json
 from tests.support.core.frames import (
     WALL,
     row,
@@ -128,8 +127,8 @@ def test_entry_encoding_matches_legacy_format() -> None:
 # Encoding
 
 
-def encoder(**changes: Any) -> Encoder:
-    return Encoder(config(**changes), Random(1), lambda: (WALL, 4))
+def encoder(node_id: str = "0xme") -> Encoder:
+    return Encoder(node_id, LIMITS.frame_sent, Random(1), lambda: (WALL, 4))
 
 
 def test_frame_field_order_matches_legacy_nodes() -> None:
@@ -157,7 +156,7 @@ def test_message_ids_are_unique_and_recognised_as_our_own() -> None:
     assert len(set(ids)) == 20
     assert all(frames.is_own(message_id) for message_id in ids)
     assert not frames.is_own("life2-1")
-    assert not Encoder(config(), Random(2), lambda: (WALL, 4)).is_own(ids[0])
+    assert not Encoder("0xme", LIMITS.frame_sent, Random(2), lambda: (WALL, 4)).is_own(ids[0])
 
 
 def test_encoded_join_contains_description_membership_entry_and_root_hashes() -> None:

@@ -9,6 +9,6 @@ from tests.support.core.frames import WALL, record
 
 
 def test_message_ids_sort_in_order_of_creation():
-    encoder, me = Encoder(config(), Random(1), lambda: (WALL, 0)), record(ME)
+    encoder, me = Encoder(ME, config().limits.frame_sent, Random(1), lambda: (WALL, 0)), record(ME)
     ids = [strict_json(encoder.greeting(me, Greeting("")))["messageId"] for _ in range(40)]
     assert ids == sorted(set(ids))

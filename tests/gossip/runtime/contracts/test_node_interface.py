@@ -15,7 +15,7 @@ from gossip.core.errors import WriteRefused
 from gossip.core.events import KeyWrite
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
-from gossip.core.user_messages import Outgoing
+from gossip.core.user_messages.items import Outgoing
 from gossip.host.election import lease_election
 from gossip.host.election.lease import worker_address
 from gossip.host.election.lease_election import LeaseElection

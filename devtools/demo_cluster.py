@@ -34,7 +34,7 @@ from redis.exceptions import RedisError
 from gossip.conf.variables import FIELDS
 from gossip.core.errors import ConfigurationError
 from gossip.host.redis.server import SOCKET, socket_url
-from gossip.utils.escaping import for_stream
+from gossip.texts.escaping import for_stream
 
 NODES: Final = 3
 PORTS: Final = 4

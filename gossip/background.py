@@ -11,8 +11,8 @@ from asgiref.sync import ThreadSensitiveContext, sync_to_async
 from django.db import connections
 
 from gossip.core.errors import GossipError
+from gossip.logs.logger import get_logger
 from gossip.runtime.tasks import Tasks
-from gossip.utils.log import get_logger
 
 Job = Callable[[], Coroutine[Any, Any, None]]
 

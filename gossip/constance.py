@@ -44,8 +44,8 @@ from django.utils.functional import Promise
 from gossip import services
 from gossip.cache import GossipCache
 from gossip.cache.encoding import CONSTANCE_PREFIX, encode
+from gossip.logs.logger import get_logger
 from gossip.services.validation import checked_iterable
-from gossip.utils.log import get_logger
 from gossip.utils.process_detection import command_is_loading, site_is_preparing
 
 _ALIAS: Final = "gossip"

@@ -7,15 +7,15 @@ from channels.generic.websocket import AsyncWebsocketConsumer
 from django.conf import settings
 
 from gossip.conf import data_dir
-from gossip.core.context import CloseCode
-from gossip.core.members.dial_failures import SAME_KEY
-from gossip.core.wire.addresses import place
+from gossip.core.machine.context import CloseCode
+from gossip.core.members.addresses import place
+from gossip.core.peering.dial_failures import SAME_KEY
+from gossip.logs.logger import ThrottledWarnings
 from gossip.runtime import registry
 from gossip.runtime.interfaces import Hub, OpenLink
 from gossip.runtime.websocket import truncate_reason
 from gossip.utils.asgi import Receive, Scope, Send
 from gossip.utils.client_identity import Client
-from gossip.utils.log import ThrottledWarnings
 from gossip.utils.open_streams import IN_REQUEST, STREAMS
 from gossip.utils.socket_owner import describe
 

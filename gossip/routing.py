@@ -8,9 +8,9 @@ from django.conf import settings
 from django.urls import path, re_path
 
 from gossip.consumers import GossipConsumer
+from gossip.logs.logger import get_logger
 from gossip.runtime.websocket import PATH
 from gossip.utils.asgi import Application, Receive, Scope, Send
-from gossip.utils.log import get_logger
 
 websocket_urlpatterns = [path("ws", GossipConsumer.as_asgi())]
 

@@ -16,7 +16,7 @@ from rest_framework import serializers
 from gossip.api.serializers import CountField, TimeField
 from gossip.core.replica.entries import MAX_VERSION
 from gossip.services import LIMITS, LONGEST_TTL, LONGEST_WAIT
-from gossip.utils.http_errors import Effect
+from gossip.texts.http_errors import Effect
 
 ERROR_EFFECTS: Final = get_args(Effect)
 

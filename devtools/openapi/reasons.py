@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from gossip.utils.http_errors import EFFECTS, HINTS
+from gossip.texts.http_errors import EFFECTS, HINTS
 
 REASONS_BY_STATUS: Final = {
     400: ("invalid", "host", "version"),

@@ -35,7 +35,7 @@ from gossip.core.errors import GossipError
 from gossip.core.health import Mark
 from gossip.models import EntryRow, NodeRow
 from gossip.services import dispatch
-from gossip.utils.escaping import visible
+from gossip.texts.escaping import visible
 
 MAX_ROWS: Final = 1_000
 """The maximum number of rows in a list, across all its pages.

@@ -47,7 +47,7 @@ from gossip.core.replica.entries import Entry
 from gossip.dashboard.rows import moment, preview, short_id
 from gossip.models import EntryRow
 from gossip.stores.damage import damaged_keys
-from gossip.utils.escaping import in_text, literal, visible
+from gossip.texts.escaping import in_text, literal, visible
 
 LISTED_VALUE_LENGTH: Final = 80
 """The number of characters of a value that the list displays."""

@@ -16,7 +16,7 @@ from gossip.admin.live import GossipAdmin
 from gossip.core.errors import GossipError
 from gossip.dashboard.rows import preview
 from gossip.models import EntryRow
-from gossip.utils.escaping import literal
+from gossip.texts.escaping import literal
 
 SHOWN_VALUE_LENGTH: Final = 200
 """The number of characters of each value that the confirmation of a bulk delete displays."""

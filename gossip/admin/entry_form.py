@@ -31,7 +31,7 @@ from gossip.core.replica.entries import Entry
 from gossip.dashboard.rows import moment
 from gossip.models import EntryRow
 from gossip.services.writes import set_keeping_expiry
-from gossip.utils.escaping import in_line, literal
+from gossip.texts.escaping import in_line, literal
 
 REPEAT_SECONDS: Final = 60
 """The time limit for recognizing a double click on the add page, in seconds.

@@ -18,7 +18,7 @@ from gossip.models import EntryRow
 from gossip.stores.integrity import RowDamaged, entry_from_row
 from gossip.stores.row_scan import select_keys
 from gossip.stores.sync_status import stored_sync_status
-from gossip.utils.escaping import literal
+from gossip.texts.escaping import literal
 
 NOT_CAUGHT_UP: Final = "this node has not caught up with its cluster"
 COLUMN_FILTERS: Final = (changelist.StateFilter, changelist.WrittenFilter, changelist.WriterFilter)

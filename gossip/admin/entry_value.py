@@ -4,7 +4,7 @@ import json
 from contextlib import suppress
 from typing import Final
 
-from gossip.utils.escaping import in_line, in_text
+from gossip.texts.escaping import in_line, in_text
 
 MAX_INDENTED_LENGTH: Final = 100_000
 """The form shows JSON without indentation if the indented text would exceed this many characters.

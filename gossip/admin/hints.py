@@ -5,9 +5,9 @@ from django.utils.safestring import SafeString
 from django.utils.text import capfirst
 
 from gossip import services
-from gossip.utils.escaping import in_line
-from gossip.utils.http_errors import HINTS
-from gossip.utils.markup import code_spans
+from gossip.texts.escaping import in_line
+from gossip.texts.http_errors import HINTS
+from gossip.texts.markup import code_spans
 
 
 def hint(error: Exception) -> SafeString:

@@ -22,7 +22,7 @@ from gossip.core.health import Problem
 from gossip.core.stats import MemberView
 from gossip.dashboard import summaries
 from gossip.dashboard.rows import display_name, moment, with_this_node
-from gossip.utils.markup import code_spans
+from gossip.texts.markup import code_spans
 
 NO_NODE: Final = (services.NoEngine, services.Unavailable)
 """The exceptions that mean that no node is running, or that its worker doesn't respond."""

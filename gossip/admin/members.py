@@ -28,7 +28,7 @@ from gossip.dashboard import rows, summaries
 from gossip.dashboard.rows import STATUS_TEXTS, display_name
 from gossip.models import PeerRow
 from gossip.services import dispatch
-from gossip.utils.escaping import in_line, literal, visible
+from gossip.texts.escaping import in_line, literal, visible
 
 FORGET_AT_ONCE: Final = 500
 """The maximum number of members that one "Forget members" form lists.

@@ -20,8 +20,8 @@ from gossip.core.stats import Overview
 from gossip.dashboard import facts, rows, summaries, texts
 from gossip.dashboard.facts import Fact
 from gossip.models import NodeRow
-from gossip.utils.escaping import in_line
-from gossip.utils.markup import code_spans
+from gossip.texts.escaping import in_line
+from gossip.texts.markup import code_spans
 
 
 class NodeAdmin(ReadOnlyAdmin):

@@ -16,7 +16,7 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.utils.html import format_html
 
 from gossip.admin.live import GossipAdmin
-from gossip.utils.escaping import literal
+from gossip.texts.escaping import literal
 
 _LIST_PARAMETERS: Final = frozenset({"q", "o", "p", "e", "all", "only"})
 """The query parameters that a list page accepts, in addition to any that start with `_`.

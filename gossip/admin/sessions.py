@@ -14,9 +14,9 @@ from django.db import DEFAULT_DB_ALIAS, DatabaseError, connection
 from django.http import HttpRequest, HttpResponse
 from django.utils import timezone
 
+from gossip.logs.logger import get_logger
 from gossip.stores.errors import database_error
 from gossip.stores.full_disk import error_code, is_full_disk
-from gossip.utils.log import get_logger
 
 MAX_REMOVED: Final = 500
 """How many expired sessions one login deletes. On SQLite, the node's writes wait meanwhile."""

@@ -23,10 +23,10 @@ from django.utils.html import format_html
 from gossip.admin import sessions, tables
 from gossip.admin.guards import same_origin_only
 from gossip.admin.login_limit import LoginLimit, TooManyAttempts
-from gossip.core.wire.addresses import host_and_port
+from gossip.core.members.addresses import host_and_port
+from gossip.logs.logger import get_logger
 from gossip.models import PeerRow
 from gossip.utils.client_identity import Client
-from gossip.utils.log import get_logger
 
 _log = get_logger()
 

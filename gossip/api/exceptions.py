@@ -33,7 +33,7 @@ from gossip.services import (
     UnknownMember,
     WatchRefused,
 )
-from gossip.utils.http_errors import Effect
+from gossip.texts.http_errors import Effect
 
 RETRY_AFTER = {"Retry-After": "1"}
 """The header that tells the client to retry after one second.

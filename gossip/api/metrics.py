@@ -25,9 +25,9 @@ from prometheus_client.core import (
 
 from gossip import __version__, services
 from gossip.core.stats import COUNTERS, Encryption, MemberFilter, MemberView, Overview
+from gossip.logs.stderr import STDERR
 from gossip.services import Distribution, Vitals
 from gossip.services.cluster import find_members
-from gossip.utils.stderr import STDERR
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 MAX_SILENT_SERIES = 100

@@ -10,7 +10,7 @@ from typing import Final
 from django.http import HttpRequest
 from rest_framework.exceptions import ParseError
 
-from gossip.core.spelling import closest_match, suggestion
+from gossip.core.helpers.spelling import closest_match, suggestion
 
 ACCEPTED_BY: Final = {
     "ttl": "the query of `PUT`, or the body of `POST`",

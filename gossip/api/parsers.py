@@ -22,9 +22,9 @@ from rest_framework.exceptions import ParseError, UnsupportedMediaType
 
 from gossip.api.exceptions import BodyTooLarge, CompressedBody
 from gossip.api.throttling import pace_write
+from gossip.core.helpers.spelling import suggestion
 from gossip.core.replica.canonical_json import depth_exceeds, refuse_repeated_names
 from gossip.core.replica.entries import MAX_VERSION
-from gossip.core.spelling import suggestion
 from gossip.services import LIMITS, Absent, All, AtVersion, OneOf, Present, Simple
 
 ENVELOPE_BYTES = 4_096

@@ -24,8 +24,8 @@ from gossip.api.responses import empty, failure, retry_response
 from gossip.api.scopes import RIGHTS
 from gossip.conf import NodeSettings
 from gossip.core.errors import ConfigurationError
+from gossip.logs.logger import ThrottledWarnings
 from gossip.utils.client_identity import Client
-from gossip.utils.log import ThrottledWarnings
 
 BEARER_CHALLENGE = 'Bearer realm="gossip"'
 BASIC_CHALLENGE = 'Basic realm="gossip", charset="UTF-8"'

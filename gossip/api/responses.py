@@ -16,8 +16,8 @@ from rest_framework.request import Request
 
 from gossip.core.replica.entries import Entry
 from gossip.services import Written
+from gossip.texts.http_errors import error_json
 from gossip.utils import sse
-from gossip.utils.http_errors import error_json
 
 CONTENT_TYPE = "application/json"
 STALE = "Gossip-Stale"

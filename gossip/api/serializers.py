@@ -21,7 +21,7 @@ from rest_framework.request import Request
 from gossip.api.events import HEARTBEAT
 from gossip.api.responses import iso
 from gossip.core.health import Problem
-from gossip.core.members.member import Status
+from gossip.core.roster.member import Status
 from gossip.core.stats import COUNTERS, Encryption, MemberView, Overview, camel_case
 from gossip.services import SAMPLE, ChangeKind, Health, PeerCounts, Record, WatchCounts
 

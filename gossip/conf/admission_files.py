@@ -23,7 +23,7 @@ from gossip.conf.followed_files import UnusableFile, WatchedFile
 from gossip.core.errors import ConfigurationError
 from gossip.core.health import Problem
 from gossip.core.limits import Limits
-from gossip.core.members.admission_rules import ClusterKey, Rules
+from gossip.core.trust.admission_rules import ClusterKey, Rules
 from gossip.stores.identity import Identity
 
 type Members = frozenset[tuple[str, str]]

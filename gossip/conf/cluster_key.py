@@ -10,7 +10,7 @@ from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import Final
 from zlib import crc32
 
-from gossip.core.members.admission_rules import SECRET_BYTES, ClusterKey
+from gossip.core.trust.admission_rules import SECRET_BYTES, ClusterKey
 
 PREFIX: Final = "gossipkey_"
 

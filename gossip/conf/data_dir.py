@@ -33,10 +33,10 @@ from gossip.conf.loading import BORROWED_DIR, load
 from gossip.conf.settings import DEFAULT_PORT, NodeSettings
 from gossip.conf.variables import FIELDS
 from gossip.core.errors import ConfigurationError, StartRefused
-from gossip.core.wire.addresses import names_loopback, place
+from gossip.core.members.addresses import names_loopback, place
+from gossip.logs.logger import get_logger
 from gossip.stores.files import create_once, is_missing, prepare_directory
 from gossip.stores.location import ELSEWHERE_FILE, KEY_FILE, SQLITE_FILE, external_database
-from gossip.utils.log import get_logger
 
 MARK: Final = "development"
 """The name of the marker file in a data directory that was created in development."""

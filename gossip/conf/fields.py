@@ -14,7 +14,7 @@ from typing import Any, Final
 from gossip.conf.cluster_key import reveals_key
 from gossip.conf.parsers import AUTO, InvalidValue, Parser
 from gossip.core.errors import ConfigurationError
-from gossip.utils.redaction import without_secrets
+from gossip.texts.redaction import without_secrets
 
 _MAX_SHOWN: Final = 80
 # These patterns hide a URL's credentials and query string in error messages, which may be logged.

@@ -7,7 +7,7 @@ from typing import Final
 
 from gossip.core.errors import ConfigurationError
 from gossip.stores.files import NOT_UTF8, decoded
-from gossip.utils.redaction import named_file
+from gossip.texts.redaction import named_file
 
 POLL_INTERVAL: Final = 2.0
 """Seconds between polls of the tokens file and the TLS files. A change is applied once two

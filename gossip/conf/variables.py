@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from gossip.conf.fields import Variable, variables_of
 from gossip.conf.settings import NodeSettings
-from gossip.core.wire.addresses import place
+from gossip.core.members.addresses import place
 
 type Digests = dict[str, set[bytes]]
 """Maps each variable's name to hashes of its value, for comparing settings between processes.

@@ -16,9 +16,9 @@ from gossip.api.responses import json_text
 from gossip.api.scopes import require_right, rights_of
 from gossip.consul.base import QueryView, UnsupportedFeature, integer
 from gossip.consul.blocking import SMALL_BODY_BYTES, Concerns, any_change, require_complete
+from gossip.formats.consul import is_ambiguous, value_to_store
 from gossip.services import Absent, All, AtVersion, Change, ChangeKind, Condition, Entry, Present
 from gossip.services.reads import Listing
-from gossip.transfer.formats.consul import is_ambiguous, value_to_store
 
 RAW: Final = {
     # These headers stop a browser from running a raw value as a page or script of this site.

@@ -2,17 +2,17 @@
 
 from collections.abc import Mapping
 
-from gossip.core.context import Context
-from gossip.core.heartbeats import Heartbeats
-from gossip.core.links import Link
-from gossip.core.members.failure_detector import FailureDetector
-from gossip.core.members.member_table import MemberTable
-from gossip.core.members.missing import MissingMembers
-from gossip.core.members.overlay import Topology
-from gossip.core.replica.anti_entropy import AntiEntropy
-from gossip.core.replica.copies import CopyRequests, CopyResponder
-from gossip.core.replica.handover import Handover
+from gossip.core.machine.context import Context
+from gossip.core.machine.links import Link
+from gossip.core.peering.failure_detector import FailureDetector
+from gossip.core.peering.heartbeats import Heartbeats
+from gossip.core.peering.overlay import Topology
+from gossip.core.replication.copies import CopyRequests, CopyResponder
+from gossip.core.replication.handover import Handover
+from gossip.core.spread.anti_entropy import AntiEntropy
 from gossip.core.user_messages.outbound import UserMessages
+from gossip.core.verdicts.member_table import MemberTable
+from gossip.core.verdicts.missing import MissingMembers
 from gossip.core.wire import messages
 from gossip.core.wire.messages import Body, Envelope, Round
 

@@ -2,16 +2,16 @@
 
 from collections.abc import Callable
 
-from gossip.core.bounded import BoundedDict
-from gossip.core.context import COMPLAINT_LENGTH, Context
 from gossip.core.errors import EnvelopeFault, FrameFault
-from gossip.core.events import FrameReceived
-from gossip.core.links import Link
-from gossip.core.members import rejections
-from gossip.core.members.admission import AdmissionControl
-from gossip.core.members.member_table import MemberTable
-from gossip.core.members.reconnect import Reconnector
-from gossip.core.members.slow_links import SlowLinks
+from gossip.core.helpers.bounded import BoundedDict
+from gossip.core.machine.context import COMPLAINT_LENGTH, Context
+from gossip.core.machine.events import FrameReceived
+from gossip.core.machine.links import Link
+from gossip.core.peering.admission import AdmissionControl
+from gossip.core.peering.reconnect import Reconnector
+from gossip.core.roster.slow_links import SlowLinks
+from gossip.core.trust import rejections
+from gossip.core.verdicts.member_table import MemberTable
 from gossip.core.wire.decoding import decode
 from gossip.core.wire.messages import Envelope, Heartbeat, Join, Leave
 

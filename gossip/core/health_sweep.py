@@ -7,15 +7,15 @@ idle process has to wake up only once for all of them.
 
 from collections.abc import Callable, Sequence
 
-from gossip.core.config import MIN_IDLE_TIMEOUT, SWEEP_INTERVAL
-from gossip.core.context import CloseCode, Context, next_due
-from gossip.core.links import Link
-from gossip.core.members.dial_scheduler import DialScheduler
-from gossip.core.members.eager_links import choose_eager_links
-from gossip.core.members.member_table import MemberTable
-from gossip.core.members.overlay import Overlay
-from gossip.core.members.reconnect import Reconnector
-from gossip.core.members.slow_links import SlowLinks
+from gossip.core.machine.config import MIN_IDLE_TIMEOUT, SWEEP_INTERVAL
+from gossip.core.machine.context import CloseCode, Context, next_due
+from gossip.core.machine.links import Link
+from gossip.core.peering.dial_scheduler import DialScheduler
+from gossip.core.peering.overlay import Overlay
+from gossip.core.peering.reconnect import Reconnector
+from gossip.core.roster.eager_links import choose_eager_links
+from gossip.core.roster.slow_links import SlowLinks
+from gossip.core.verdicts.member_table import MemberTable
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Ping
 

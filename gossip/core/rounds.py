@@ -1,16 +1,16 @@
 """Gossip rounds: at each `GOSSIP_INTERVAL`, a node compares its data with a few random peers.
 
 A peer that runs gossipnode receives the root hashes of our data and of our member table. If the
-peer's hashes differ, it downloads what it is missing (see `replica.anti_entropy`). A legacy
+peer's hashes differ, it downloads what it is missing (see `spread.anti_entropy`). A legacy
 TypeScript peer can't compare root hashes, so `legacy.state_sync` handles its part of the round.
 """
 
 from collections.abc import Callable
 
-from gossip.core.context import Context
-from gossip.core.links import Link
-from gossip.core.members.member_table import MemberTable
-from gossip.core.replica.replica import Replica
+from gossip.core.machine.context import Context
+from gossip.core.machine.links import Link
+from gossip.core.replication.replica import Replica
+from gossip.core.verdicts.member_table import MemberTable
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Round
 
@@ -57,7 +57,7 @@ class Rounds:
         """Choose up to `fanout` links at random.
 
         Don't skip peers that already have our data. Their health checks still need our root hash,
-        to tell whether their data matches ours (see `replica.convergence`).
+        to tell whether their data matches ours (see `replication.convergence`).
         """
         context = self._context
         links = context.links.best()

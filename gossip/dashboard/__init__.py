@@ -8,5 +8,5 @@ Start reading at `views`, which builds each view (tab) of the page from the othe
 - `facts` lists this node's settings and counters.
 - `tags` groups members by tag, and `folders` groups keys by prefix.
 - `charts` computes the statistics and the topology diagram.
-- `texts` has labels, and converts the texts of `gossip.utils.health_advice` to HTML.
+- `texts` has labels, and converts the texts of `gossip.texts.health_advice` to HTML.
 """

@@ -6,8 +6,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from gossip.core.members.overlay import TOPOLOGY_MAX_LINKS
 from gossip.core.members.record import PeerRecord
+from gossip.core.peering.overlay import TOPOLOGY_MAX_LINKS
 from gossip.core.stats import MemberView
 from gossip.dashboard.rows import display_name
 from gossip.services import Record, Sample

@@ -12,7 +12,7 @@ from gossip.core.replica.folders import end_of, folder_of
 from gossip.dashboard.queries import MAX_SEARCH_LENGTH, ROWS, PageParams
 from gossip.dashboard.rows import EntryTableRow, entry_row
 from gossip.services.reads import Listing, aslices_of
-from gossip.utils.escaping import literal, visible
+from gossip.texts.escaping import literal, visible
 
 SEPARATOR: Final = "/"
 MAX_SCANNED: Final = 50_000

@@ -10,7 +10,7 @@ from django.http import QueryDict
 
 from gossip.core.stats import MemberView
 from gossip.dashboard.rows import MemberTableRow, display_name, member_row, tag_texts, version_order
-from gossip.utils.escaping import literal
+from gossip.texts.escaping import literal
 
 ROWS: Final = 25
 """The number of rows on one page of a list, which keeps the page readable in a large cluster."""

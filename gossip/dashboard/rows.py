@@ -16,7 +16,7 @@ from django.utils import timezone
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView
-from gossip.utils.escaping import in_text, visible
+from gossip.texts.escaping import in_text, visible
 
 SHORT_ID = 20
 """The maximum length of a node ID that is shown in full. Generated IDs have 66 characters."""

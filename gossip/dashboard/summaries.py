@@ -8,7 +8,7 @@ from django.template.defaultfilters import pluralize
 from django.utils.html import escape, format_html
 
 from gossip.core.health import Problem
-from gossip.core.members.member_list import forget_command
+from gossip.core.roster.member_list import forget_command
 from gossip.core.stats import MemberView
 from gossip.dashboard.rows import (
     STATUS_TEXTS,
@@ -21,9 +21,9 @@ from gossip.dashboard.rows import (
 )
 from gossip.dashboard.texts import LOST, explain_reason
 from gossip.services import Health, Record
-from gossip.utils.escaping import in_line
-from gossip.utils.health_advice import SUSPECTED, Explanation, explain_status
-from gossip.utils.markup import code_spans
+from gossip.texts.escaping import in_line
+from gossip.texts.health_advice import SUSPECTED, Explanation, explain_status
+from gossip.texts.markup import code_spans
 
 PRIORITY_REASONS = (
     Problem.OFFLINE,

@@ -7,7 +7,7 @@ from gossip.core.stats import MemberView
 from gossip.dashboard.queries import WORST_FIRST, Page, PageParams, paged
 from gossip.dashboard.rows import display_name
 from gossip.dashboard.summaries import by_status
-from gossip.utils.escaping import literal, visible
+from gossip.texts.escaping import literal, visible
 
 MAX_SHOWN: Final = 6
 """The maximum number of values shown for each tag, and of members shown for each value.

@@ -1,8 +1,8 @@
 """The status page's texts: health problems as HTML, and labels for stale or rejected input."""
 
-from gossip.utils import health_advice
-from gossip.utils.health_advice import Explanation
-from gossip.utils.markup import code_spans
+from gossip.texts import health_advice
+from gossip.texts.health_advice import Explanation
+from gossip.texts.markup import code_spans
 
 
 def _as_html(explanation: Explanation) -> Explanation:

@@ -10,6 +10,7 @@ Start with `runner`, which describes the steps of startup and shutdown.
 | `status_messages` | the startup lines, the `ready` event, and health problems on a terminal |
 | `preparation` | migrates the tables and checks the databases before the engine is built |
 | `election` | elects the process that runs the engine |
+| `same_node` | checks that the elected process belongs to the same node as this process |
 | `connect` | connects the other processes to the elected process, through `gossip.rpc` |
 | `lookup` | finds a node for `gossip.services` in a process that runs none |
 | `redis` | what a node with Redis needs, and the cached snapshot of the cluster |

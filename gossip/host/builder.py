@@ -13,10 +13,11 @@ from typing import Final
 from gossip.conf import NodeSettings
 from gossip.conf.admission_files import AdmissionFiles, startup_warnings
 from gossip.conf.mistakes import fixed_limits
-from gossip.core.config import Config
 from gossip.core.errors import ConfigurationError
-from gossip.core.events import Restored, Started
+from gossip.core.machine.config import Config
+from gossip.core.machine.events import Restored, Started
 from gossip.core.node import Node
+from gossip.logs.logger import get_logger
 from gossip.runtime.engine import Engine, EngineComponents, Loaded
 from gossip.runtime.interfaces import OnCommit, OnFailure
 from gossip.runtime.timers import instant
@@ -35,7 +36,6 @@ from gossip.transport.client import WebsocketDialer
 from gossip.transport.fetcher import HttpFetcher
 from gossip.transport.resolver import Resolver
 from gossip.transport.tls import PeerTls
-from gossip.utils.log import get_logger
 
 TAKEOVER_TIMEOUT: Final = 60.0
 """Seconds that a worker with Redis waits during a takeover if the database is locked."""

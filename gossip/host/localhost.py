@@ -12,7 +12,7 @@ from functools import cache
 
 from gossip.conf import NodeSettings
 from gossip.host.launch import Role, launch
-from gossip.utils.log import get_logger
+from gossip.logs.logger import get_logger
 from gossip.utils.socket_owner import can_identify_users, listener
 
 

@@ -15,10 +15,10 @@ from types import FrameType
 from typing import Any, Final, NoReturn
 
 from gossip.core.limits import Limits
+from gossip.logs.logger import get_logger
 from gossip.rpc.server import SOCKET
 from gossip.runtime.streams.watchers import WATCHERS
 from gossip.utils.asgi import Scope
-from gossip.utils.log import get_logger
 from gossip.utils.open_streams import STREAMS
 
 EXIT_GRACE: Final = 0.5

@@ -17,11 +17,11 @@ from gossip.conf.mistakes import host_warning
 from gossip.core.health import Problem, kind_of
 from gossip.core.stats import Overview
 from gossip.host.launch import Role, launch
-from gossip.runtime.console import ConsoleHandler, console
+from gossip.logs.console import ConsoleHandler, console
+from gossip.logs.logger import get_logger
 from gossip.runtime.engine import Engine
 from gossip.runtime.tasks import Tasks
-from gossip.utils.health_advice import explain_reason
-from gossip.utils.log import get_logger
+from gossip.texts.health_advice import explain_reason
 from gossip.version import __version__
 
 READY_POLL: Final = 0.05

@@ -34,9 +34,9 @@ from gossip.layer.groups import (
     message_of,
     wait_until_used,
 )
+from gossip.logs.logger import Outage, get_logger
 from gossip.services import Subscription, WatchEnded
-from gossip.utils.log import Outage, get_logger
-from gossip.utils.redis_errors import explain, library_text
+from gossip.texts.redis_errors import explain, library_text
 
 BATCH_DELAY: Final = 0.025
 """The minimum pause between batches of changes, in seconds.

@@ -14,7 +14,7 @@ from django.conf import settings
 
 from gossip import services
 from gossip.core.errors import GossipError
-from gossip.utils.escaping import in_line
+from gossip.texts.escaping import in_line
 
 ABSENT: Final = "absent"
 """The status of a member that shut down cleanly, and was later removed from the member list."""

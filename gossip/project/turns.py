@@ -24,7 +24,7 @@ from asgiref.sync import sync_to_async
 from django.db import connections
 from django.http.response import HttpResponseBase
 
-from gossip.utils.log import ThrottledWarnings
+from gossip.logs.logger import ThrottledWarnings
 
 MAX_WAIT: Final = 10.0
 """Seconds that a new request may wait for a slot in its queue.

@@ -17,7 +17,7 @@ Redis (see `gossip.host.election.addresses`).
 | `shared_streams` | carries those watchers and listeners on one connection |
 | `forwarding` | forwards the connections of peers to the worker |
 | `read_cache` | caches entries in processes on the worker's machine, without delaying writes |
-| `database_reads`, `snapshot` | provide entries and cluster status while there is no worker |
+| `snapshot` | provides the cluster's status while there is no worker |
 | `draining` | tells the worker about draining web processes and standbys |
 | `settings_check` | compares each process's settings with the worker's |
 """

@@ -18,6 +18,7 @@ from gossip.core.client_rules import SETTLE_TIMEOUT
 from gossip.core.errors import GossipError, Unavailable, WriteUnanswered
 from gossip.core.health import Problem
 from gossip.core.stats import Overview
+from gossip.logs.logger import Outage, get_logger
 from gossip.rpc import protocol
 from gossip.rpc.protocol import Method, SendBuffer, Worker, lag_tolerant_timeout
 from gossip.rpc.server import Address, authorization
@@ -26,7 +27,6 @@ from gossip.rpc.snapshot import members_outdated
 from gossip.runtime.tasks import Tasks, cancel
 from gossip.runtime.timers import instant
 from gossip.runtime.websocket import PING_INTERVAL, PING_TIMEOUT
-from gossip.utils.log import Outage, get_logger
 from gossip.utils.unix_sockets import connected_socket
 
 TAKEOVER_TIMEOUT: Final = 1.0

@@ -11,14 +11,13 @@ from time import monotonic, monotonic_ns
 import msgspec
 
 from gossip.core.errors import Unavailable, Unsure
-from gossip.core.events import Copies, KeyWrite
 from gossip.core.health import Mark, Problem
+from gossip.core.machine.events import Copies, KeyWrite
+from gossip.core.machine.message_items import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberFilter, MemberView, Overview
-from gossip.core.user_messages.items import Outgoing
 from gossip.rpc.client import RpcClient, no_worker
-from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.forwarding import ForwardingHub
 from gossip.rpc.protocol import WORKER, Method, Worker
 from gossip.rpc.read_cache import ReadCache
@@ -35,6 +34,7 @@ from gossip.runtime.streams.watch import ChangeFilter, Watch
 from gossip.runtime.streams.watchers import WatchCounts
 from gossip.runtime.timers import instant
 from gossip.runtime.write_queue import Written
+from gossip.stores.database_reads import StoredEntries
 
 BLOCKING_TIMEOUT = 1.0
 """Seconds that a synchronous read may block the event loop while it waits for the worker."""

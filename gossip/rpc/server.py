@@ -22,6 +22,7 @@ from websockets.http11 import Request, Response
 from gossip.conf import NodeSettings
 from gossip.core.errors import ConfigurationError, GossipError, Unavailable, WriteUnanswered
 from gossip.core.replica.entries import Entry
+from gossip.logs.logger import get_logger
 from gossip.rpc import protocol, settings_check
 from gossip.rpc.protocol import SendBuffer
 from gossip.rpc.shared_streams import Sender
@@ -34,7 +35,6 @@ from gossip.runtime.tasks import Tasks
 from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT
 from gossip.transport.client import SocketWire, read_loop
 from gossip.utils.accepting import stop_accepting
-from gossip.utils.log import get_logger
 from gossip.utils.unix_sockets import private_socket
 
 STOP_TIMEOUT: Final = 0.5

@@ -23,11 +23,11 @@ from gossip.conf import NodeSettings
 from gossip.conf.variables import Digests, differing, engine_digests
 from gossip.core.errors import Unavailable
 from gossip.core.health import Problem
+from gossip.logs.logger import get_logger
 from gossip.rpc import protocol
 from gossip.runtime.config_reload import RELOAD_INTERVAL
 from gossip.runtime.problems import register_problems, unregister_problems
 from gossip.runtime.tasks import in_thread
-from gossip.utils.log import get_logger
 
 _ADVICE: Final = (
     "Two processes of this node have different values for these settings. Only the values of the"

@@ -10,10 +10,10 @@ from typing import Any, Final
 import msgspec
 
 from gossip.core.limits import Limits
-from gossip.core.members.member import Status
+from gossip.core.members.addresses import api_url, gossip_url
 from gossip.core.members.record import PeerRecord
+from gossip.core.roster.member import Status
 from gossip.core.stats import MemberView, Overview
-from gossip.core.wire.addresses import api_url, gossip_url
 from gossip.rpc.protocol import decode_counter
 from gossip.runtime.instruments import Distribution, Vitals
 from gossip.runtime.interfaces import NodeInterface

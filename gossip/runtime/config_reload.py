@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Final, Protocol
 
-from gossip.core.members.admission_rules import Rules
+from gossip.core.trust.admission_rules import Rules
 from gossip.runtime.tasks import in_thread
 
 RELOAD_INTERVAL: Final = 2.0

@@ -4,10 +4,10 @@ import asyncio
 from collections.abc import Callable
 from typing import Final
 
-from gossip.core.effects import Fetch
-from gossip.core.events import Fetched
+from gossip.core.machine.effects import Fetch
+from gossip.core.machine.events import Fetched
+from gossip.logs.logger import get_logger
 from gossip.runtime.interfaces import Fetcher, FetchRefused
-from gossip.utils.log import get_logger
 
 MAX_FETCHES: Final = 32
 """The limit on concurrent fetches. Each one holds a socket while it waits for a peer's response."""

@@ -13,15 +13,15 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from gossip.core.effects import Notice, NoticeKind
-from gossip.core.events import Instant
 from gossip.core.health import Problem, by_kind
+from gossip.core.machine.effects import Notice, NoticeKind
+from gossip.core.machine.events import Instant
 from gossip.core.stats import Overview
+from gossip.logs.logger import get_logger
 from gossip.runtime.history import SAMPLE, History, Sample
 from gossip.runtime.instruments import Distribution, Vitals
 from gossip.runtime.interfaces import NodeInterface
 from gossip.runtime.timers import instant
-from gossip.utils.log import get_logger
 
 POLL_INTERVAL: Final = 5.0
 """Seconds between two polls of health."""

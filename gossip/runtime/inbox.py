@@ -15,14 +15,14 @@ round-robin, one event each. So neither a flooding peer nor a busy client can st
 
 Timers wait so that a node with a backlog doesn't suspect peers whose frames it simply hasn't read
 yet. Such a node also does its periodic work less often, and notices that it is running late (see
-`gossip.core.context`).
+`gossip.core.machine.context`).
 """
 
 import asyncio
 from collections import deque
 from typing import Protocol
 
-from gossip.core.events import Event, TimerFired, WriteRequested
+from gossip.core.machine.events import Event, TimerFired, WriteRequested
 
 AHEAD_OF_TIMERS = 100
 """The most queued events, per connection, that count towards delaying a timer that has fired.

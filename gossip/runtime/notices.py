@@ -1,8 +1,8 @@
 """Writes the core's notices to the log."""
 
-from gossip.core.effects import Notice, NoticeKind
-from gossip.utils.log import get_logger
-from gossip.utils.stderr import without_waiting
+from gossip.core.machine.effects import Notice, NoticeKind
+from gossip.logs.logger import get_logger
+from gossip.logs.stderr import without_waiting
 
 _log = get_logger()
 _WARNINGS = frozenset(

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Iterator, Mapping
 
 from gossip.core.errors import WriteRefused, WriteUnanswered
-from gossip.core.events import TagRequested
+from gossip.core.machine.events import TagRequested
 from gossip.runtime.interfaces import Journal, TagTable
 from gossip.runtime.timers import instant
 

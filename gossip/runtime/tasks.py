@@ -6,7 +6,7 @@ from contextlib import suppress
 from threading import Thread
 from typing import Any
 
-from gossip.utils.log import get_logger
+from gossip.logs.logger import get_logger
 
 CANCEL_TIMEOUT = 0.3
 """Seconds that `Tasks.stop` waits for cancelled tasks, out of the five-second shutdown budget."""

@@ -5,10 +5,10 @@ import time
 from collections.abc import Callable
 from functools import partial
 
-from gossip.core.effects import SetTimer
-from gossip.core.events import Event, Instant, TimerFired
+from gossip.core.machine.effects import SetTimer
+from gossip.core.machine.events import Event, Instant, TimerFired
+from gossip.logs.logger import ThrottledWarnings
 from gossip.runtime.instruments import Histogram
-from gossip.utils.log import ThrottledWarnings
 
 LATE_WARNING_AFTER = 1.0
 """Log a warning if a timer fires this many seconds late, since peers may then suspect the node."""

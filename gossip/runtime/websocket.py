@@ -13,8 +13,8 @@ from typing import Final
 from weakref import WeakSet
 
 from gossip.core.limits import Limits
-from gossip.core.members.admission_rules import Admission
-from gossip.utils.log import ThrottledWarnings
+from gossip.core.trust.admission_rules import Admission
+from gossip.logs.logger import ThrottledWarnings
 
 PATH: Final = "/ws"
 """The URL path at which a node accepts connections from peers."""

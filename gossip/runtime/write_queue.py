@@ -22,10 +22,10 @@ from typing import Final
 
 import msgspec
 
-from gossip.core.effects import Reply
 from gossip.core.errors import WriteRefused, WriteUnanswered, WriteUnconfirmed
-from gossip.core.events import Copies, KeyWrite, RequestId, WriteRequested, batch_size
 from gossip.core.limits import Limits
+from gossip.core.machine.effects import Reply
+from gossip.core.machine.events import Copies, KeyWrite, RequestId, WriteRequested, batch_size
 from gossip.core.replica.entries import Entry
 
 SMALL_KEYS: Final = 50

@@ -8,7 +8,7 @@ from itertools import islice
 import msgspec
 
 from gossip.core.errors import EntryFault, WriteUnanswered, WriteUnconfirmed
-from gossip.core.events import Copies, KeyWrite, batch_size
+from gossip.core.machine.events import Copies, KeyWrite, batch_size
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry

@@ -18,7 +18,7 @@ from gossip.core.errors import GossipError, Unavailable, WriteUnanswered
 from gossip.runtime import registry
 from gossip.runtime.interfaces import NodeInterface, NodeReader
 from gossip.runtime.tasks import running_loop
-from gossip.utils.http_errors import Effect
+from gossip.texts.http_errors import Effect
 
 TIMEOUT = 10.0
 """How many seconds to wait for the node.

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from gossip.core import user_messages
 from gossip.core.errors import EntryFault, WriteUnanswered
-from gossip.core.user_messages.items import REPLIES
+from gossip.core.machine.message_items import REPLIES
 from gossip.runtime.streams import listeners
 from gossip.runtime.streams.listeners import Gap, Listener, Message, Topics
 from gossip.runtime.streams.watch import Subscription, WatchEnded

@@ -9,12 +9,12 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from math import inf
 from typing import Any
 
-from gossip.core.config import Config
-from gossip.core.effects import NoticeKind
-from gossip.core.events import KeyWrite, RequestId, SendRequested
+from gossip.core.machine.config import Config
+from gossip.core.machine.effects import NoticeKind
+from gossip.core.machine.events import KeyWrite, RequestId, SendRequested
+from gossip.core.machine.message_items import Outgoing
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
-from gossip.core.user_messages.items import Outgoing
 from gossip.sim.clients import Clients
 from gossip.sim.conditions import Conditions
 from gossip.sim.history import FaultKind, InjectedFault

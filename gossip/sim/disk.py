@@ -14,8 +14,8 @@ from collections.abc import Callable
 import msgspec
 from msgspec.structs import replace
 
-from gossip.core.effects import Commit, StoreSyncStatus
-from gossip.core.events import CommitFailed, Committed, Event, Restored, SyncStatusStored
+from gossip.core.machine.effects import Commit, StoreSyncStatus
+from gossip.core.machine.events import CommitFailed, Committed, Event, Restored, SyncStatusStored
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW, SyncStatus

@@ -11,9 +11,9 @@ from math import inf
 
 import msgspec
 
-from gossip.core.effects import NoticeKind
-from gossip.core.events import Copies
 from gossip.core.health import kind_of
+from gossip.core.machine.effects import NoticeKind
+from gossip.core.machine.events import Copies
 
 
 class Observation(msgspec.Struct, eq=False, repr_omit_defaults=True):

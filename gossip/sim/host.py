@@ -6,11 +6,11 @@ from math import inf
 
 from msgspec.structs import replace
 
-from gossip.core.config import Config
-from gossip.core.events import Copies, Instant, KeyWrite, RequestId, Started
-from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
+from gossip.core.machine.config import Config
+from gossip.core.machine.events import Copies, Instant, KeyWrite, RequestId, Started
 from gossip.core.node import Node
 from gossip.core.replica.conditions import Condition
+from gossip.core.trust.admission_rules import Admission, ClusterKey, Rules
 from gossip.sim import history
 from gossip.sim.disk import Disk
 from gossip.sim.history import FaultKind, InjectedFault

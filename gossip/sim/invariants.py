@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
-from gossip.core.effects import Reply
-from gossip.core.events import RequestId
+from gossip.core.machine.effects import Reply
+from gossip.core.machine.events import RequestId
 from gossip.core.replica.entries import Entry
 from gossip.sim.disk import Disk
 

@@ -18,7 +18,7 @@ from typing import Protocol
 
 import msgspec
 
-from gossip.core.events import LinkId
+from gossip.core.machine.events import LinkId
 from gossip.sim.conditions import Conditions
 from gossip.sim.scheduler import Scheduler
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from gossip.core.events import Copies
+from gossip.core.machine.events import Copies
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions

@@ -3,7 +3,7 @@
 from collections import deque
 from hashlib import blake2b
 
-from gossip.core.events import Event, FrameReceived
+from gossip.core.machine.events import Event, FrameReceived
 
 
 class Trace:

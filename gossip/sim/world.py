@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection
 
 import msgspec
 
-from gossip.core.effects import Notice, NoticeKind
+from gossip.core.machine.effects import Notice, NoticeKind
 from gossip.sim.conditions import Conditions
 from gossip.sim.history import ClientHistory, FaultKind, InjectedFault, Logged
 from gossip.sim.invariants import Ledger

@@ -9,6 +9,7 @@ Start with `journal`, which performs the writes of a running node, and then read
 | `entry_row` | the columns in which an entry is stored |
 | `rows`, `row_scan`, `sync_status`, `tombstone_hashes` | the SQL that writes and reads the tables |
 | `loading`, `migrating` | loads the data and applies migrations at startup |
+| `database_reads` | reads entries without the worker, for example while it is down |
 | `integrity`, `damage` | detects and quarantines damaged rows |
 | `archive` | export and import |
 | `sqlite` | the connection class for SQLite |

@@ -17,9 +17,10 @@ from typing import Final
 from django.db import DatabaseError, connections
 from django.db.models import Exists, OuterRef, QuerySet
 
-from gossip.core.abbreviation import abbreviate
+from gossip.core.helpers.abbreviation import abbreviate
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.quota import QUOTA_TOO_SMALL
+from gossip.core.replication.quota import QUOTA_TOO_SMALL
+from gossip.logs.logger import get_logger
 from gossip.models import DamagedRow, EntryRow
 from gossip.stores.entry_row import Row
 from gossip.stores.errors import REPLACE_FILE, explaining_errors
@@ -27,7 +28,6 @@ from gossip.stores.integrity import RowDamaged, entry_from_row, key_of
 from gossip.stores.row_scan import LocatedRow, delete_row, select_after, select_keys
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import proven_sync_status, stored_sync_status
-from gossip.utils.log import get_logger
 
 log = get_logger()
 

@@ -18,7 +18,7 @@ from gossip.core.limits import Limits
 from gossip.core.members.record import NodeKey, bound_id
 from gossip.stores.files import NOT_UTF8, create_once, decoded, write_advice
 from gossip.stores.location import KEY_FILE
-from gossip.utils.redaction import named_file
+from gossip.texts.redaction import named_file
 
 
 class Identity(msgspec.Struct, frozen=True, kw_only=True):

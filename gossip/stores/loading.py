@@ -15,11 +15,12 @@ from django.db import Error as DatabaseFailure
 from django.db import connections, transaction
 from msgspec.structs import replace
 
-from gossip.core.events import Restored
+from gossip.core.machine.events import Restored
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.steps import BULK_BYTES
 from gossip.core.replica.sync_status import SyncStatus
+from gossip.logs.logger import get_logger
 from gossip.models import HistoryRow, NodeRow, PeerRow
 from gossip.runtime.history import Record
 from gossip.runtime.interfaces import TagTable
@@ -32,7 +33,6 @@ from gossip.stores.rows import PEER_COLUMNS, peer_from_row
 from gossip.stores.sync_status import begin_sync_status, replace_cluster, write_sync_status
 from gossip.stores.tags import begin_tags
 from gossip.stores.tombstone_hashes import hashes_after
-from gossip.utils.log import get_logger
 
 log = get_logger()
 

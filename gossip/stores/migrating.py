@@ -29,9 +29,9 @@ from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 
 from gossip.core.errors import ConfigurationError
+from gossip.logs.logger import get_logger
 from gossip.stores.errors import database_error, explaining_errors
 from gossip.stores.location import SHIPPED_APPS, unsupported
-from gossip.utils.log import get_logger
 
 log = get_logger()
 

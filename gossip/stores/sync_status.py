@@ -20,8 +20,8 @@ import msgspec
 from django.db import connections
 
 from gossip.core.replica.sync_status import NEW, SyncStatus
+from gossip.logs.logger import get_logger
 from gossip.models import NodeRow
-from gossip.utils.log import get_logger
 
 log = get_logger()
 

@@ -11,11 +11,11 @@ from collections.abc import Mapping
 import msgspec
 from django.db import connections
 
+from gossip.logs.logger import get_logger
 from gossip.runtime.interfaces import TagTable
 from gossip.stores.location import KEY_FILE
 from gossip.stores.pinned_file import path_of
 from gossip.stores.sync_status import read_part, write_parts
-from gossip.utils.log import get_logger
 
 log = get_logger()
 

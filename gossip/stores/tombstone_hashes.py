@@ -15,14 +15,14 @@ from django.db import connections
 from django.db.models import BinaryField, QuerySet
 from django.db.models.functions import Cast
 
-from gossip.core.events import Restored
 from gossip.core.limits import Limits
+from gossip.core.machine.events import Restored
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.tombstone_hashes import RECORD_BYTES, TombstoneHashes, record_of
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
+from gossip.logs.logger import get_logger
 from gossip.models import HashBlockRow
-from gossip.utils.log import get_logger
 
 log = get_logger()
 

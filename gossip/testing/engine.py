@@ -4,13 +4,13 @@ import asyncio
 from collections.abc import Callable, Iterator, Mapping
 from typing import Self
 
-from gossip.core.effects import Dial, Fetch, Notice, NoticeKind
-from gossip.core.events import RequestId, Started
-from gossip.core.members.member import Status
+from gossip.core.machine.effects import Dial, Fetch, Notice, NoticeKind
+from gossip.core.machine.events import RequestId, Started
+from gossip.core.machine.message_items import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
+from gossip.core.roster.member import Status
 from gossip.core.stats import MemberView
-from gossip.core.user_messages.items import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.runtime.driver import Driver, JournalFactory
 from gossip.runtime.in_process import InProcessNode
 from gossip.runtime.instruments import Histogram

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from gossip.core import user_messages
-from gossip.core.members.member import Status
+from gossip.core.roster.member import Status
 from gossip.core.stats import MemberView
 from gossip.runtime.streams.listeners import Message
 from gossip.services.validation import value_text

@@ -10,10 +10,10 @@ from typing import Any
 import msgspec
 
 from gossip.core import user_messages
-from gossip.core.members.member import Status
+from gossip.core.machine.message_items import REPLIES
 from gossip.core.members.record import PeerRecord
+from gossip.core.roster.member import Status
 from gossip.core.stats import MemberView
-from gossip.core.user_messages.items import REPLIES
 from gossip.runtime import registry
 from gossip.runtime.streams.listeners import Gap, Message, Topics, to_listener_item
 from gossip.runtime.tasks import running_loop

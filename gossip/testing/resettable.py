@@ -7,9 +7,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from gossip.core.config import Config
-from gossip.core.effects import Effect, Reply
-from gossip.core.events import (
+from gossip.core.machine.config import Config
+from gossip.core.machine.effects import Effect, Reply
+from gossip.core.machine.events import (
     Event,
     Instant,
     RequestId,
@@ -18,9 +18,9 @@ from gossip.core.events import (
     TagRequested,
     WriteRequested,
 )
-from gossip.core.members.member import Status
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
+from gossip.core.roster.member import Status
 from gossip.core.stats import MemberFilter, MemberView, Overview
 
 NODE_ID = "test-node"

@@ -3,5 +3,5 @@
 An import has two steps. Start reading at `files.plan_import`, which validates the source and copies
 the entries to import into a temporary database (a `Spool`). Only then are the entries written to
 the node's database (`gossip.management.archiving`) or sent to a running node
-(`gossipnode.cli.transfer`). `formats` reads and describes the files themselves.
+(`gossipnode.cli.transfer`). `gossip.formats` reads and describes the files themselves.
 """

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, fields
 from typing import Any, Final, Self
 
-from gossip.transfer.formats.detection import Format
+from gossip.formats.detection import Format
 
 STDIO: Final = "-"
 """The name that stands for standard input or output instead of a file."""

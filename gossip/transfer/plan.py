@@ -8,12 +8,12 @@ from typing import Final
 
 from gossip.core.errors import GossipError
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.owned_keys import owner_of
-from gossip.transfer.formats.consul import value_to_store
-from gossip.transfer.formats.keys import NamedKeys, counted
-from gossip.transfer.formats.spool import Spool
+from gossip.core.replication.owned_keys import owner_of
+from gossip.formats.consul import value_to_store
+from gossip.formats.keys import NamedKeys, counted
+from gossip.formats.spool import Spool
+from gossip.texts.escaping import in_line
 from gossip.transfer.options import Options
-from gossip.utils.escaping import in_line
 
 PROGRESS_INTERVAL: Final = 1.0
 """The minimum number of seconds between progress messages."""

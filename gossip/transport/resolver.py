@@ -19,7 +19,7 @@ from errno import EADDRNOTAVAIL, EAFNOSUPPORT, ENETUNREACH
 from typing import Any, Final, NamedTuple
 
 from gossip.conf.parsers import HostRule
-from gossip.core.wire.addresses import embedded_ipv4, forbidden
+from gossip.core.members.addresses import embedded_ipv4, forbidden
 from gossip.runtime.tasks import in_thread
 
 MAX_PENDING: Final = 256

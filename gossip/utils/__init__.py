@@ -1,4 +1,4 @@
-"""Small helpers that work without a node, and import nothing else from `gossip`.
+"""Small helpers for sockets, servers and processes, which work without a node.
 
-The modules can be read in any order. The most widely used one is `log`.
+The modules can be read in any order. Of the rest of `gossip`, they use only the logger.
 """

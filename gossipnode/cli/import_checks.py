@@ -8,9 +8,9 @@ from typing import Final
 from gossip.core.errors import GossipError
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.owned_keys import OWNED, forgery, is_forged, owner_of
+from gossip.core.replication.owned_keys import OWNED, forgery, is_forged, owner_of
 from gossip.core.wire.decoding import decode_entry
-from gossip.transfer.formats.consul import is_ambiguous
+from gossip.formats.consul import is_ambiguous
 from gossip.transfer.plan import ImportPlan, Progress
 from gossipnode.cli.output import print_stderr
 from gossipnode.client import Client, ClientError, Refused, Unavailable, in_batches

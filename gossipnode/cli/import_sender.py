@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from itertools import groupby
 from typing import Final, cast
 
-from gossip.core.replica.owned_keys import owner_of
+from gossip.core.replication.owned_keys import owner_of
 from gossip.core.wire.encoding import encode_entry
 from gossip.transfer.plan import ImportPlan, Progress
 from gossipnode.client import (

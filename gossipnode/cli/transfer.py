@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from itertools import chain
 
 from gossip.core.errors import GossipError
+from gossip.texts.prefixes import warn_of_star
 from gossip.transfer.files import (
     atomic_write,
     not_replaced,
@@ -16,7 +17,6 @@ from gossip.transfer.files import (
 from gossip.transfer.options import STDIO, Options
 from gossip.transfer.plan import ImportPlan, Progress
 from gossip.transfer.terminating import exit_at_sigterm
-from gossip.utils.prefixes import warn_of_star
 from gossipnode.cli import import_checks
 from gossipnode.cli.connection import node
 from gossipnode.cli.exit_codes import ExitCode, Failure

@@ -30,7 +30,7 @@ from django.core.management import BaseCommand, get_commands, load_command_class
 import gossip
 from gossip.api.schema import document
 from gossip.conf.variables import VARIABLES
-from gossip.utils.http_errors import EFFECTS, Effect
+from gossip.texts.http_errors import EFFECTS, Effect
 from gossipnode.cli.main import COMMANDS, root_parser
 from tests.support.docs.manual import MAKEFILES, code_blocks, text_of
 

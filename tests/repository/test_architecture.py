@@ -103,11 +103,11 @@ def layer(name: str) -> str:
     if package == "gossipnode":
         return top if top in {"cli", "client", "installer"} else package
     # The file formats are a lower layer than the rest of `transfer`, because `stores` uses them.
-    return "formats" if name.startswith("gossip.transfer.formats") else top or package
+    return "formats" if name.startswith("gossip.formats") else top or package
 
 
 def imports(tree: ast.AST) -> Iterator[str]:
-    """Yield the full dotted name of each import, such as `gossip.core.config.Config`."""
+    """Yield the full dotted name of each import, such as `gossip.core.machine.config.Config`."""
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)

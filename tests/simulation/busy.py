@@ -16,7 +16,7 @@ from functools import partial
 from math import inf
 from typing import Any
 
-from gossip.core import effects, events
+from gossip.core.machine import effects, events
 from gossip.runtime.inbox import Inbox
 from gossip.sim.cluster import Cluster
 from gossip.sim.network import Network, SocketOwner

@@ -9,7 +9,7 @@ import time
 from collections import Counter
 from typing import Any
 
-from gossip.core.effects import NoticeKind
+from gossip.core.machine.effects import NoticeKind
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 from tests.support.proofs import proof

@@ -2,7 +2,7 @@
 
 from math import inf
 
-from gossip.core.effects import NoticeKind
+from gossip.core.machine.effects import NoticeKind
 from gossip.sim.history import (
     ClientHistory,
     Dropped,

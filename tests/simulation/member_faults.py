@@ -11,8 +11,8 @@ from math import ceil
 from msgspec.structs import replace
 
 from gossip.core.limits import Limits
-from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
 from gossip.core.members.record import PeerRecord
+from gossip.core.trust.admission_rules import Admission, ClusterKey, Rules
 from gossip.sim.cluster import Cluster, name_of, url_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.history import FaultKind, InjectedFault

@@ -33,9 +33,9 @@ from collections.abc import Collection, Iterable, Iterator
 from math import inf
 from typing import NamedTuple, Self
 
-from gossip.core.config import Config
-from gossip.core.effects import Notice, NoticeKind
-from gossip.core.wire.addresses import host_and_port
+from gossip.core.machine.config import Config
+from gossip.core.machine.effects import Notice, NoticeKind
+from gossip.core.members.addresses import host_and_port
 from gossip.sim.history import ClientHistory, FaultKind, InjectedFault
 from gossip.sim.judge.agreement import detection_delay, repair_delay
 from gossip.sim.judge.checker_state import Finding

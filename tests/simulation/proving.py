@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable
 
-from gossip.core.effects import NoticeKind
+from gossip.core.machine.effects import NoticeKind
 from gossip.sim.history import Dropped, Evicted
 from gossip.sim.invariants import InvariantBroken
 from gossip.sim.scenario import Scenario

@@ -5,7 +5,7 @@ from itertools import count
 
 from msgspec.structs import replace
 
-from gossip.core.user_messages.items import DeliveredMessage, DeliveryGap, Outgoing
+from gossip.core.machine.message_items import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.sim.cluster import Cluster
 from gossip.sim.process import Process
 

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from gossip.core.effects import NoticeKind
+from gossip.core.machine.effects import NoticeKind
 from gossip.sim.cluster import Cluster, url_of
 from tests.simulation.clusters import CALM, crowd, tables
 

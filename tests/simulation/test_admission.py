@@ -2,10 +2,10 @@
 
 import pytest
 
-from gossip.core.effects import NoticeKind
-from gossip.core.events import RulesChanged
-from gossip.core.members.admission_rules import Admission, Rules
+from gossip.core.machine.effects import NoticeKind
+from gossip.core.machine.events import RulesChanged
 from gossip.core.replica.sync_status import SyncStatus
+from gossip.core.trust.admission_rules import Admission, Rules
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
 from tests.support.core.core_handshake import KEY, OTHER_KEY, rules

@@ -6,10 +6,10 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.effects import NoticeKind
-from gossip.core.events import KeyWrite
-from gossip.core.members.admission_rules import Admission, Rules
+from gossip.core.machine.effects import NoticeKind
+from gossip.core.machine.events import KeyWrite
 from gossip.core.replica.conditions import Absent
+from gossip.core.trust.admission_rules import Admission, Rules
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
 from tests.simulation.observations import denied, value, words

@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.events import LinkOpened
-from gossip.core.members.admission_rules import Admission, Rules
+from gossip.core.machine.events import LinkOpened
 from gossip.core.node import Node
+from gossip.core.trust.admission_rules import Admission, Rules
 from gossip.sim.cluster import Cluster
 from tests.simulation.observations import reasons, value
 from tests.support.core.core_handshake import KEY, rules

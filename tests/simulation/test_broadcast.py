@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.user_messages.items import Outgoing
+from gossip.core.machine.message_items import Outgoing
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 from tests.long.benchmarks.forwarding import settled, spread

@@ -5,11 +5,11 @@ from itertools import permutations
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.effects import NoticeKind
-from gossip.core.replica.bootstrap import MAX_SEARCH_TIME
-from gossip.core.replica.catch_up import CATCH_UP_TIMEOUT, COMPARE_TIMEOUT
+from gossip.core.machine.effects import NoticeKind
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import ESTABLISHED_AFTER, SyncStatus
+from gossip.core.replication.bootstrap import MAX_SEARCH_TIME
+from gossip.core.replication.catch_up import CATCH_UP_TIMEOUT, COMPARE_TIMEOUT
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.host import EPOCH, Host

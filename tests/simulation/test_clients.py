@@ -3,8 +3,8 @@
 import pytest
 
 from gossip.core.client_rules import SYNC_WAIT_TIMEOUT
-from gossip.core.events import KeyWrite
-from gossip.core.replica.local_writes import LocalWrites
+from gossip.core.machine.events import KeyWrite
+from gossip.core.replication.local_writes import LocalWrites
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 from gossip.sim.history import WriteCompleted

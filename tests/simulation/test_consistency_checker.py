@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.effects import NoticeKind
+from gossip.core.machine.effects import NoticeKind
 from gossip.sim.history import (
     FaultKind,
     Read,

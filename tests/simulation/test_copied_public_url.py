@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from gossip.conf.loading import load
-from gossip.core.members.admission_rules import Admission, Rules
+from gossip.core.trust.admission_rules import Admission, Rules
 from gossip.sim.cluster import Cluster, url_of
 from tests.simulation.observations import denied, reasons, value, words
 from tests.support.core.core_handshake import KEY, OTHER_KEY, rules

@@ -2,8 +2,8 @@
 
 import pytest
 
-from gossip.core.effects import Commit, NoticeKind
-from gossip.core.events import Copies, KeyWrite, Started, WriteRequested
+from gossip.core.machine.effects import Commit, NoticeKind
+from gossip.core.machine.events import Copies, KeyWrite, Started, WriteRequested
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.sim.cluster import Cluster
 from gossip.sim.history import WriteCompleted

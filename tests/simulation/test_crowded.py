@@ -4,8 +4,8 @@ from collections import Counter
 
 import pytest
 
-from gossip.core.effects import NoticeKind
-from gossip.core.members.sizes import CROWDED_DEGREE
+from gossip.core.machine.effects import NoticeKind
+from gossip.core.roster.sizes import CROWDED_DEGREE
 from gossip.sim.cluster import Cluster
 from tests.simulation.clusters import CALM, crowd
 

@@ -4,8 +4,8 @@ import random
 
 import pytest
 
-from gossip.core.effects import Commit, StoreSyncStatus
-from gossip.core.events import CommitFailed, Committed, RequestId, SyncStatusStored
+from gossip.core.machine.effects import Commit, StoreSyncStatus
+from gossip.core.machine.events import CommitFailed, Committed, RequestId, SyncStatusStored
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW, SyncStatus

@@ -5,8 +5,8 @@ members file.
 import msgspec
 import pytest
 
-from gossip.core.events import Event, ForgetRequested, RulesChanged
-from gossip.core.members.admission_rules import Admission, Rules
+from gossip.core.machine.events import Event, ForgetRequested, RulesChanged
+from gossip.core.trust.admission_rules import Admission, Rules
 from gossip.sim.cluster import Cluster
 from tests.simulation.clusters import tables
 from tests.support.core.frames import key_of

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from gossip.core.effects import NoticeKind
+from gossip.core.machine.effects import NoticeKind
 from gossip.sim.cluster import Cluster, url_of
 from tests.simulation.clusters import suspected_by_all
 

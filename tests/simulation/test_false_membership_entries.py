@@ -8,13 +8,13 @@ from typing import ClassVar
 import msgspec
 import pytest
 
-from gossip.core.config import Config
-from gossip.core.effects import CloseLink, Effect, NoticeKind
-from gossip.core.events import Event, Instant, LinkClosed, LinkId, LinkOpened
-from gossip.core.members.admission_rules import Admission, Rules
-from gossip.core.members.member import Verdict
+from gossip.core.machine.config import Config
+from gossip.core.machine.effects import CloseLink, Effect, NoticeKind
+from gossip.core.machine.events import Event, Instant, LinkClosed, LinkId, LinkOpened
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
+from gossip.core.roster.member import Verdict
+from gossip.core.trust.admission_rules import Admission, Rules
 from gossip.core.wire.encoding import encode_entry, rows
 from gossip.sim.cluster import Cluster, name_of
 from gossip.sim.conditions import Conditions

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.events import ForgetRequested
+from gossip.core.machine.events import ForgetRequested
 from gossip.core.node import Node
 from gossip.core.stats import MemberView
 from gossip.sim.cluster import Cluster

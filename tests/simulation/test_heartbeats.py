@@ -4,7 +4,7 @@ from collections import defaultdict
 
 import pytest
 
-from gossip.core.effects import NoticeKind
+from gossip.core.machine.effects import NoticeKind
 from gossip.sim.cluster import Cluster
 from gossip.sim.network import End, Network
 

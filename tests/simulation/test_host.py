@@ -3,9 +3,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from gossip.core import effects, events
-from gossip.core.config import Config
-from gossip.core.events import LinkId
+from gossip.core.machine import effects, events
+from gossip.core.machine.config import Config
+from gossip.core.machine.events import LinkId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW, SyncStatus

@@ -1,7 +1,7 @@
 import pytest
 
-from gossip.core.effects import Reply
-from gossip.core.events import RequestId
+from gossip.core.machine.effects import Reply
+from gossip.core.machine.events import RequestId
 from gossip.core.replica.entries import Entry
 from gossip.sim.disk import Disk
 from gossip.sim.invariants import InvariantBroken, Ledger, Request

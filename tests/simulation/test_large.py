@@ -4,9 +4,9 @@ from statistics import median
 
 import pytest
 
-from gossip.core.effects import NoticeKind
 from gossip.core.limits import Limits
-from gossip.core.members.sizes import SLACK, SPARSE_DEGREE
+from gossip.core.machine.effects import NoticeKind
+from gossip.core.roster.sizes import SLACK, SPARSE_DEGREE
 from gossip.sim.cluster import Cluster
 from tests.simulation.clusters import CALM, SPARSE, crowd, parts, suspected_by_all, tables
 

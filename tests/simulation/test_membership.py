@@ -5,7 +5,7 @@ from collections.abc import Collection
 import msgspec
 import pytest
 
-from gossip.core.effects import NoticeKind
+from gossip.core.machine.effects import NoticeKind
 from gossip.core.node import Node
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions

@@ -4,7 +4,7 @@ from math import inf
 
 import pytest
 
-from gossip.core.effects import Notice, NoticeKind
+from gossip.core.machine.effects import Notice, NoticeKind
 from gossip.sim.history import ClientHistory, FaultKind, InjectedFault
 from tests.simulation.clusters import crowd
 from tests.simulation.member_faults import FAULTS, RIGHT, SHORTAGES, Trial, prove

@@ -6,9 +6,9 @@ from random import Random
 import msgspec
 import pytest
 
-from gossip.core.config import Config
+from gossip.core.machine.config import Config
+from gossip.core.machine.message_items import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.core.node import Node
-from gossip.core.user_messages.items import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.core.user_messages.outbound import signed_text
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Post

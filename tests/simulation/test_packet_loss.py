@@ -2,8 +2,8 @@
 
 import pytest
 
-from gossip.core.effects import NoticeKind
-from gossip.core.members import failure_detector
+from gossip.core.machine.effects import NoticeKind
+from gossip.core.peering import failure_detector
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from gossip.core.events import ForgetRequested
-from gossip.core.members.timeouts import MIN_SEARCH_TIME
+from gossip.core.machine.events import ForgetRequested
+from gossip.core.verdicts.timeouts import MIN_SEARCH_TIME
 from gossip.sim.cluster import Cluster, url_of
 from tests.support.marks import mostly_full
 

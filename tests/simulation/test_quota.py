@@ -4,9 +4,9 @@ import pytest
 from msgspec.structs import replace
 
 from gossip.core.replica.conditions import Absent
-from gossip.core.replica.convergence import WARN_AFTER
 from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
 from gossip.core.replica.sync_status import SyncStatus
+from gossip.core.replication.convergence import WARN_AFTER
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 from gossip.sim.host import EPOCH

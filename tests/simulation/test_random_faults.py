@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.effects import Notice, NoticeKind, Reply
-from gossip.core.events import Restored, WriteRequested
 from gossip.core.limits import Limits
+from gossip.core.machine.effects import Notice, NoticeKind, Reply
+from gossip.core.machine.events import Restored, WriteRequested
 from gossip.core.node import Node
 from gossip.sim import scenario
 from gossip.sim.cluster import Cluster

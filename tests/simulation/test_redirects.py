@@ -5,9 +5,9 @@ from math import inf
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.effects import NoticeKind
-from gossip.core.members.admission_rules import Admission
-from gossip.core.members.redirects import REMEMBERED_FOR
+from gossip.core.machine.effects import NoticeKind
+from gossip.core.peering.redirects import REMEMBERED_FOR
+from gossip.core.trust.admission_rules import Admission
 from gossip.sim.cluster import Cluster, url_of
 from tests.simulation.observations import denied, value, words
 from tests.support.core.core_handshake import KEY, rules

@@ -3,12 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.effects import NoticeKind
 from gossip.core.limits import Limits
-from gossip.core.members.admission_rules import Admission
+from gossip.core.machine.effects import NoticeKind
 from gossip.core.members.record import bound_id
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
+from gossip.core.trust.admission_rules import Admission
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.host import EPOCH
 from tests.simulation.observations import denied, value, words

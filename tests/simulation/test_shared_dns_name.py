@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.effects import NoticeKind
+from gossip.core.machine.effects import NoticeKind
 from gossip.sim.cluster import Cluster
 
 ALL = "ws://all.example:3000/ws"

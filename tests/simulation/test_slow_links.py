@@ -5,7 +5,7 @@ from statistics import median
 import msgspec
 import pytest
 
-from gossip.core.effects import NoticeKind
+from gossip.core.machine.effects import NoticeKind
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 from tests.support.marks import mostly_full

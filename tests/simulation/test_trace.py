@@ -1,4 +1,4 @@
-from gossip.core.events import Event, FrameReceived, LinkId, Resumed
+from gossip.core.machine.events import Event, FrameReceived, LinkId, Resumed
 from gossip.sim.trace import Trace
 
 FRAME = FrameReceived(LinkId(1), b"{}")

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.effects import NoticeKind
+from gossip.core.machine.effects import NoticeKind
 from gossip.sim.cluster import Cluster, url_of
 
 FAILURES = (NoticeKind.PEER_SUSPECTED, NoticeKind.PEER_REMOVED)

@@ -2,10 +2,10 @@
 
 import pytest
 
-from gossip.core.effects import NoticeKind
-from gossip.core.events import FrameReceived
-from gossip.core.members.member import Verdict
+from gossip.core.machine.effects import NoticeKind
+from gossip.core.machine.events import FrameReceived
 from gossip.core.replica.entries import Entry
+from gossip.core.roster.member import Verdict
 from gossip.core.wire.encoding import encode_entry, rows
 from gossip.sim.cluster import Cluster
 from tests.simulation.clusters import crowd

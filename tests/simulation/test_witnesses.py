@@ -4,7 +4,7 @@ from collections.abc import Collection
 
 import pytest
 
-from gossip.core.effects import NoticeKind
+from gossip.core.machine.effects import NoticeKind
 from gossip.sim.cluster import Cluster, name_of
 from tests.simulation.clusters import SPARSE
 

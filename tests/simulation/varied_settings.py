@@ -21,8 +21,8 @@ from typing import Any
 from msgspec.structs import asdict, replace
 
 from gossip.conf.loading import load
-from gossip.core.config import Config
 from gossip.core.errors import ConfigurationError
+from gossip.core.machine.config import Config
 from gossip.sim.cluster import Cluster
 from gossip.sim.judge.agreement import Configured
 from gossip.sim.scenario import Operation

@@ -11,9 +11,9 @@ from hashlib import sha256
 
 import msgspec
 
-from gossip.core.context import Context
-from gossip.core.members.member_table import MemberTable
+from gossip.core.machine.context import Context
 from gossip.core.members.record import LEGACY_DIGITS, MAX_LEGACY_PEERS, PeerRecord
+from gossip.core.verdicts.member_table import MemberTable
 
 
 def digest(node_id: str) -> str:

@@ -18,9 +18,9 @@ legacy nodes send.
 
 from collections.abc import Iterator
 
-from gossip.core.abbreviation import abbreviate
-from gossip.core.context import Context
 from gossip.core.health import Problem
+from gossip.core.helpers.abbreviation import abbreviate
+from gossip.core.machine.context import Context
 from gossip.core.replica.state import StateMap, size_of
 
 _TOMBSTONE_ALLOWANCE = 0.25

@@ -28,22 +28,22 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from gossip.core.config import SWEEP_INTERVAL
-from gossip.core.context import CloseCode, Context
-from gossip.core.events import Fetched, LinkId
 from gossip.core.legacy.bridges import Bridges
 from gossip.core.legacy.names import UNNAMED, is_unnamed, name_at, named
 from gossip.core.legacy.relay import HeartbeatRelay, UpdateRelay
 from gossip.core.legacy.state_sync import JOIN_TIMEOUT, LegacyStates
-from gossip.core.links import Link
-from gossip.core.members.dial_scheduler import DialScheduler
-from gossip.core.members.join import JoinHandler
-from gossip.core.members.member import Member, Status, Verdict
-from gossip.core.members.member_table import MemberTable
-from gossip.core.members.reconnect import Reconnector
+from gossip.core.machine.config import SWEEP_INTERVAL
+from gossip.core.machine.context import CloseCode, Context
+from gossip.core.machine.events import Fetched, LinkId
+from gossip.core.machine.links import Link
+from gossip.core.members import addresses
 from gossip.core.members.record import PeerRecord
-from gossip.core.replica.broadcast import Broadcaster
-from gossip.core.wire import addresses
+from gossip.core.peering.dial_scheduler import DialScheduler
+from gossip.core.peering.join import JoinHandler
+from gossip.core.peering.reconnect import Reconnector
+from gossip.core.roster.member import Member, Status, Verdict
+from gossip.core.spread.broadcast import Broadcaster
+from gossip.core.verdicts.member_table import MemberTable
 from gossip.core.wire.messages import Entries, Envelope, Heartbeat, Join, Leave, PeerList
 
 CLAIM_TIMEOUT = 15.0

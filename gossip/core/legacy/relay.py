@@ -23,17 +23,17 @@ from typing import NamedTuple
 
 import msgspec
 
-from gossip.core.bounded import BoundedDict
-from gossip.core.context import Context
 from gossip.core.errors import EntryFault
+from gossip.core.fields import to_json
+from gossip.core.helpers.bounded import BoundedDict
 from gossip.core.legacy.bridges import Bridges, digest
 from gossip.core.legacy.state_sync import LegacyStates
-from gossip.core.links import Link
+from gossip.core.machine.context import Context
+from gossip.core.machine.links import Link
 from gossip.core.members.record import MAX_LEGACY_PEERS, PeerRecord
 from gossip.core.replica import canonical_json
-from gossip.core.replica.broadcast import Broadcaster
 from gossip.core.replica.entries import Entry
-from gossip.core.wire.fields import to_json
+from gossip.core.spread.broadcast import Broadcaster
 from gossip.core.wire.messages import Heartbeat
 
 MAX_RECENT_ITEMS = 10_000

@@ -27,25 +27,26 @@ from typing import Any
 
 import msgspec
 
-from gossip.core.context import Context
-from gossip.core.effects import Fetch, NoticeKind
+from gossip.core import fields
 from gossip.core.errors import EnvelopeFault, FrameFault
-from gossip.core.events import Fetched, LinkId
+from gossip.core.fields import MALFORMED, WireRecord
 from gossip.core.health import Problem
 from gossip.core.legacy.bridges import Bridges
 from gossip.core.legacy.holdings import Holdings
 from gossip.core.legacy.names import UNNAMED, is_unnamed
 from gossip.core.limits import Limits
-from gossip.core.links import Link
-from gossip.core.members.admission_rules import Admission
-from gossip.core.members.member_table import MemberTable
+from gossip.core.machine.context import Context
+from gossip.core.machine.effects import Fetch, NoticeKind
+from gossip.core.machine.events import Fetched, LinkId
+from gossip.core.machine.links import Link
+from gossip.core.members import addresses
 from gossip.core.members.record import PeerRecord
-from gossip.core.replica.broadcast import PAGE, Broadcaster
 from gossip.core.replica.entries import Entry
-from gossip.core.wire import addresses, fields
+from gossip.core.spread.broadcast import PAGE, Broadcaster
+from gossip.core.trust.admission_rules import Admission
+from gossip.core.verdicts.member_table import MemberTable
 from gossip.core.wire.decoding import peer_record
 from gossip.core.wire.encoding import encode_entry
-from gossip.core.wire.fields import MALFORMED, WireRecord
 from gossip.core.wire.json_split import elements, entry_of, split_off_data
 from gossip.core.wire.messages import Entries
 

@@ -13,10 +13,11 @@ import msgspec
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 
+from gossip.core import fields
 from gossip.core.errors import EntryFault
+from gossip.core.fields import MALFORMED, to_json
 from gossip.core.limits import Limits
-from gossip.core.wire import addresses, fields
-from gossip.core.wire.fields import MALFORMED, to_json
+from gossip.core.members import addresses
 
 NATIVE = "gx2"
 """The capability of nodes that sign their records. A node without it counts as a legacy node."""
@@ -84,7 +85,7 @@ class PeerRecord(
 
     The offer is a hash of the IDs of all active members, including the node itself. The node starts
     the cluster once all of those members have published the same hash. This lets nodes agree even
-    if they can't all connect to each other (see `gossip.core.replica.bootstrap`).
+    if they can't all connect to each other (see `gossip.core.replication.bootstrap`).
 
     A node makes no offer if it is connected to every member, or if the cluster is too large for a
     full mesh.

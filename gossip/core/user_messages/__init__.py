@@ -8,7 +8,6 @@ reports a *gap* to its listeners.
 To let receivers detect the loss of its last frames, the sender follows them with a *trailer*: an
 empty frame that repeats the last sequence number.
 
-    items       the message types that clients send and listeners receive
     outbound    `UserMessages`, the entry point; assigns sequence numbers and sends trailers
     inbound     puts incoming frames in order, and reports gaps
     router      chooses the links for each frame, and applies backpressure

@@ -5,7 +5,7 @@ in transit from that timeout. Dropping a query that is still wanted is worse tha
 has expired, so every estimate errs towards a later deadline.
 
 A sample of a peer's clock is behind by the transit time of its frame, and that time is long in
-exactly the situations in which queries are late. `members.clock_skew` therefore filters this delay
+exactly the situations in which queries are late. `roster.clock_skew` therefore filters this delay
 out of `Member.clock`.
 
 A deadline can still be too early. If the sender's virtual machine is paused, its clock may fall
@@ -15,8 +15,8 @@ early, for up to a minute.
 
 from collections import deque
 
-from gossip.core.context import Context
-from gossip.core.members.member import Member
+from gossip.core.machine.context import Context
+from gossip.core.roster.member import Member
 from gossip.core.wire.messages import PostItem
 
 _OWN_READINGS = 600

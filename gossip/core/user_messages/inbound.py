@@ -16,13 +16,13 @@ from math import inf
 
 import msgspec
 
-from gossip.core.context import Context
-from gossip.core.effects import Deliver
-from gossip.core.members.admission_rules import Admission
-from gossip.core.members.member import Member
-from gossip.core.members.member_table import MemberTable
+from gossip.core.machine.context import Context
+from gossip.core.machine.effects import Deliver
+from gossip.core.machine.message_items import DeliveredMessage, DeliveryGap
 from gossip.core.members.record import bound_id
-from gossip.core.user_messages.items import DeliveredMessage, DeliveryGap
+from gossip.core.roster.member import Member
+from gossip.core.trust.admission_rules import Admission
+from gossip.core.verdicts.member_table import MemberTable
 from gossip.core.wire.messages import Post
 
 _OVERHEAD = 200

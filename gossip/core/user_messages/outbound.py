@@ -29,24 +29,24 @@ import msgspec
 from msgspec import Raw
 from msgspec.structs import replace
 
-from gossip.core.bounded import BoundedDict
-from gossip.core.context import CloseCode, Context
+from gossip.core import fields
 from gossip.core.errors import EntryFault, FrameFault
-from gossip.core.links import Link
-from gossip.core.members.admission_rules import Admission
-from gossip.core.members.member import Member, Status
-from gossip.core.members.member_list import MemberList
-from gossip.core.members.member_table import MemberTable
+from gossip.core.fields import MALFORMED, to_json
+from gossip.core.helpers.bounded import BoundedDict
+from gossip.core.machine.context import CloseCode, Context
+from gossip.core.machine.links import Link
+from gossip.core.machine.message_items import REPLIES, DeliveredMessage, Outgoing, Position
 from gossip.core.members.record import NodeKey, is_signed
 from gossip.core.replica import canonical_json
+from gossip.core.roster.member import Member, Status
+from gossip.core.roster.member_list import MemberList
+from gossip.core.trust.admission_rules import Admission
 from gossip.core.user_messages.deadlines import Deadlines
 from gossip.core.user_messages.inbound import MAX_FRESH_AGE, InboundStreams, is_forged_id
-from gossip.core.user_messages.items import REPLIES, DeliveredMessage, Outgoing, Position
 from gossip.core.user_messages.router import MessageRouter
-from gossip.core.wire import fields
+from gossip.core.verdicts.member_table import MemberTable
 from gossip.core.wire.ciphers import TAG_SIZE
 from gossip.core.wire.encoding import framed, pages
-from gossip.core.wire.fields import MALFORMED, to_json
 from gossip.core.wire.messages import MAX_POST_HOPS, MAX_POST_ITEMS, Post, PostItem
 
 TRAILERS = 1.0, 4.0, 16.0

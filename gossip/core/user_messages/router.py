@@ -27,14 +27,14 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from gossip.core.abbreviation import abbreviate
-from gossip.core.bounded import BoundedDict
-from gossip.core.context import Context
-from gossip.core.events import LinkId
 from gossip.core.health import Problem
-from gossip.core.links import Link
-from gossip.core.members.member_list import MemberList
-from gossip.core.members.slow_links import send_announced
+from gossip.core.helpers.abbreviation import abbreviate
+from gossip.core.helpers.bounded import BoundedDict
+from gossip.core.machine.context import Context
+from gossip.core.machine.events import LinkId
+from gossip.core.machine.links import Link
+from gossip.core.roster.member_list import MemberList
+from gossip.core.roster.slow_links import send_announced
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Post
 

@@ -2,11 +2,9 @@
 
     messages             the message types
     encoding, decoding   messages to bytes, and back
-    fields               the raw JSON structures, and validation of individual fields
     json_split           splits JSON that is long or partly malformed
     ciphers              key agreement and encryption of a link
-    addresses            validates URLs and IP addresses
     export_lines         parses the lines of an export file
 
-Begin with `messages`. docs/internals/protocol.md has examples of the messages.
+Start with `messages`. docs/internals/protocol.md has examples of the messages.
 """

@@ -7,11 +7,11 @@ from typing import Any
 from msgspec import UNSET, Raw
 from msgspec.structs import asdict
 
+from gossip.core.fields import WireEntry, WireJoin, WireRecord, to_json
 from gossip.core.limits import Limits
+from gossip.core.members.addresses import node_js_takes
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.wire.addresses import node_js_takes
-from gossip.core.wire.fields import WireEntry, WireJoin, WireRecord, to_json
 from gossip.core.wire.messages import Exchange, Greeting, Roots
 
 

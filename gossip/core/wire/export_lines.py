@@ -11,12 +11,12 @@ from typing import Final
 import msgspec
 
 from gossip.core.errors import EntryFault
+from gossip.core.fields import MALFORMED, WireEntry
+from gossip.core.helpers.spelling import closest_match, suggestion
 from gossip.core.limits import Limits
 from gossip.core.replica.canonical_json import exact, refuse_repeated_names
 from gossip.core.replica.entries import Entry
-from gossip.core.spelling import closest_match, suggestion
 from gossip.core.wire.decoding import CAUSES, decode_entry
-from gossip.core.wire.fields import MALFORMED, WireEntry
 
 FIELDS: Final = WireEntry.__struct_encode_fields__
 MAX_UNKNOWN_FIELDS: Final = 16

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 import msgspec
 from msgspec import Raw
 
-from gossip.core.wire.fields import MALFORMED
+from gossip.core.fields import MALFORMED
 
 _STRING = rb'"[^"\\]*+(?:\\.[^"\\]*+)*+"'
 """Matches a JSON string. Without possessive quantifiers, matching would use about a hundred bytes

@@ -10,11 +10,11 @@ from typing import Annotated, NamedTuple
 import msgspec
 from msgspec import Meta, Raw
 
+from gossip.core.fields import RANGE, WIDTH
 from gossip.core.limits import Limits
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.digests import CELLS, PARTS, Count, Root
 from gossip.core.wire.ciphers import KEY_SIZE
-from gossip.core.wire.fields import RANGE, WIDTH
 
 _LIMITS = Limits()
 AT_ONCE = 64
@@ -65,7 +65,7 @@ class Body(msgspec.Struct, frozen=True):
 
 
 class Greeting(msgspec.Struct, frozen=True):
-    """The fields of a `join` that are used for authentication. See `members.admission`."""
+    """The fields of a `join` that are used for authentication. See `peering.admission`."""
 
     cluster: str = ""
     """The name of the sender's cluster."""
@@ -303,7 +303,7 @@ class Ack(Exchange, frozen=True, tag="ack"):
     follows: Count = 0
     """If this ack announces a large frame, the size of that frame in bytes. Otherwise, it is 0.
 
-    See `gossip.core.members.slow_links`.
+    See `gossip.core.roster.slow_links`.
     """
     waiting: bool = False
     """Whether the sender is still waiting for a large or delayed frame from the receiver."""

@@ -7,12 +7,10 @@ Start with `election`, which uses a lock on the data directory. A node with Redi
 |---|---|
 | `duties` | chooses whether this process may run the engine |
 | `election` | elects the process that runs the engine |
-| `same_node` | checks that the elected process belongs to the same node as this process |
 | `presence` | shows which processes of a node with Redis are running or starting |
 | `departure` | decides when a stopping worker ends the engine, and whether it sends `leave` |
 | `lease_election` | elects the worker, using a lease in Redis |
-| `lease`, `lease_guard` | implement and renew the lease, and stop a worker that has lost it |
-| `grace` | decides when a missing lease counts as free |
+| `lease_guard` | renews the lease, and stops a worker that has lost it |
 | `vacancy` | finds out whether a plain `rungossip` may replace a missing worker |
 | `addresses` | chooses the address of a worker that holds the lease |
 """

@@ -17,13 +17,13 @@ from typing import Final, Protocol
 
 from gossip.conf import NodeSettings, data_dir
 from gossip.host.election import presence
-from gossip.host.election.same_node import check_same_node
 from gossip.host.launch import Role
 from gossip.host.redis import snapshot_cache
+from gossip.host.same_node import check_same_node
+from gossip.logs.logger import get_logger
 from gossip.rpc.server import RpcServer, serve_locally
 from gossip.runtime.engine import Engine
 from gossip.stores.lock import NO_PORT, DirectoryTaken, EngineLock
-from gossip.utils.log import get_logger
 
 POLL_INTERVAL: Final = 0.25
 """Seconds between attempts to win the election, in a process that has lost it."""

@@ -25,23 +25,23 @@ from gossip.core.errors import ConfigurationError
 from gossip.core.health import Problem
 from gossip.host.election.addresses import worker_hosts
 from gossip.host.election.election import POLL_INTERVAL, Election
-from gossip.host.election.lease import Lease, worker_address
 from gossip.host.election.lease_guard import LeaseGuard
 from gossip.host.redis import announcements, snapshot_cache, store_check
 from gossip.host.redis.backends import open_layer
 from gossip.host.redis.client import RedisUnavailable, RedisUnfit, open_redis
+from gossip.host.redis.lease import Lease, worker_address
 from gossip.host.redis.outage import RedisOutage
 from gossip.host.redis.store_check import Match
-from gossip.rpc.database_reads import StoredEntries
+from gossip.logs.logger import get_logger
 from gossip.rpc.server import Address, RpcServer, serve_locally
 from gossip.runtime.engine import Engine
 from gossip.runtime.instruments import Vitals
 from gossip.runtime.tasks import cancel, in_thread
 from gossip.runtime.timers import instant
+from gossip.stores.database_reads import StoredEntries
 from gossip.stores.identity import resolve
 from gossip.stores.lock import EngineLock
 from gossip.stores.rows import stored_epoch
-from gossip.utils.log import get_logger
 
 STANDBY_TIMEOUT_TERMS: Final = 2
 """A standby counts as lost once it has been missing from Redis for this many lease terms.

@@ -19,8 +19,8 @@ from time import monotonic
 from typing import Any, Final
 
 from gossip.core.errors import Unavailable
-from gossip.host.election.lease import Lease
 from gossip.host.redis.client import RedisUnavailable
+from gossip.host.redis.lease import Lease
 from gossip.host.redis.outage import RedisOutage
 from gossip.runtime.interfaces import TakenOver
 from gossip.runtime.tasks import cancel

@@ -17,13 +17,15 @@ from redis.asyncio import Redis
 from gossip.conf import NodeSettings
 from gossip.conf.redis_url import parse_redis_url
 from gossip.core.errors import ConfigurationError
-from gossip.core.wire.addresses import names_loopback
+from gossip.core.members.addresses import names_loopback
 from gossip.host import connect
-from gossip.host.election import lease, presence
+from gossip.host.election import presence
 from gossip.host.election.election import POLL_INTERVAL, Election
-from gossip.host.election.grace import Grace
+from gossip.host.redis import lease
 from gossip.host.redis.client import RedisUnavailable
+from gossip.host.redis.grace import Grace
 from gossip.host.redis.outage import RedisOutage
+from gossip.logs.logger import get_logger
 from gossip.rpc.server import Store
 from gossip.runtime.tasks import in_thread
 from gossip.stores.identity import resolve
@@ -31,7 +33,6 @@ from gossip.stores.loading import Contents, contents
 from gossip.stores.location import database_name
 from gossip.stores.lock import NO_PORT
 from gossip.stores.rows import stored_epoch
-from gossip.utils.log import get_logger
 from gossip.utils.loopback import is_loopback
 
 LISTEN_TIMEOUT: Final = 10.0

@@ -13,15 +13,15 @@ from gossip.core.errors import GossipError
 from gossip.host import process
 from gossip.host.launch import Role, launch
 from gossip.host.runner import Runner, run_command
+from gossip.logs.logger import get_logger
+from gossip.logs.stderr import unblocked
 from gossip.routing import websocket_application
 from gossip.runtime import registry
 from gossip.runtime.tasks import cancel
+from gossip.texts.http_errors import error_json
 from gossip.utils import sse
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
-from gossip.utils.http_errors import error_json
-from gossip.utils.log import get_logger
 from gossip.utils.open_streams import IN_REQUEST
-from gossip.utils.stderr import unblocked
 
 _NOT_STARTED: Final = (
     "This server does not start the node: use `manage.py rungossip`, the `daphne` command, or a"

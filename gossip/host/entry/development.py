@@ -21,12 +21,12 @@ from gossip.core.errors import GossipError, Unavailable
 from gossip.host.election.election import POLL_INTERVAL
 from gossip.host.launch import Role
 from gossip.host.runner import STOP_TIMEOUT, Runner
+from gossip.logs.logger import get_logger
 from gossip.runtime import registry
 from gossip.stores import sqlite
 from gossip.stores.files import is_missing
 from gossip.stores.lock import DirectoryTaken, EngineLock
 from gossip.stores.pinned_file import path_of
-from gossip.utils.log import get_logger
 
 START_TIMEOUT: Final = 10.0
 """Seconds that a write waits for the node to start. A first start takes less than a second."""

@@ -20,14 +20,14 @@ from gossip.host.entry import daphne_command
 from gossip.host.entry.application import log_warnings
 from gossip.host.launch import Role, launch
 from gossip.host.runner import Runner
+from gossip.logs.logger import get_logger
+from gossip.logs.stderr import unblocked
 from gossip.routing import websocket_application
 from gossip.runtime import registry
 from gossip.runtime.tasks import cancel
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
-from gossip.utils.log import get_logger
 from gossip.utils.open_streams import IN_REQUEST, STREAMS
 from gossip.utils.process_detection import is_tested
-from gossip.utils.stderr import unblocked
 
 START_TIMEOUT: Final = 20.0
 """Seconds that a site waits for its node to start, in case the node's database hangs.

@@ -16,7 +16,7 @@ from redis.exceptions import MovedError, NoPermissionError, RedisError, Response
 from gossip.conf.backends import sentinel_options, server_options
 from gossip.conf.redis_url import parse_redis_url
 from gossip.core.errors import Unavailable
-from gossip.utils.redis_errors import explain
+from gossip.texts.redis_errors import explain
 
 CALL_TIMEOUT: Final = 2.0
 """The timeout for a Redis call in seconds. It is shorter than the default lease term."""

@@ -21,8 +21,8 @@ from redis.exceptions import RedisError
 
 from gossip.core.errors import ConfigurationError
 from gossip.host.redis.client import open_redis
+from gossip.logs.logger import get_logger
 from gossip.stores.files import prepare_directory
-from gossip.utils.log import get_logger
 from gossip.utils.unix_sockets import MAX_PATH_BYTES
 
 SOCKET: Final = "redis.sock"

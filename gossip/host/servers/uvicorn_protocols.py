@@ -23,12 +23,12 @@ from typing import Any, Final
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
 
-from gossip.core.members.admission_rules import Admission
+from gossip.core.trust.admission_rules import Admission
+from gossip.logs.logger import ThrottledWarnings
 from gossip.runtime.websocket import BudgetedReads, UnprovenInput
+from gossip.texts.http_errors import error_json
 from gossip.transport.tls import FollowedTls
 from gossip.utils.client_identity import Connection
-from gossip.utils.http_errors import error_json
-from gossip.utils.log import ThrottledWarnings
 from gossip.utils.socket_owner import OtherEnd
 
 MAX_LINK_FRACTION: Final = 0.4

@@ -14,7 +14,7 @@ import secrets
 from collections import deque
 from typing import Final
 
-from gossip.core.effects import Notice
+from gossip.core.machine.effects import Notice
 from gossip.core.replica.entries import Entry
 from gossip.runtime.streams.watch import (
     Change,

@@ -13,11 +13,11 @@ from typing import Any, Final
 import msgspec
 
 from gossip.core import user_messages
-from gossip.core.user_messages.items import REPLIES, Position
+from gossip.core.machine.message_items import REPLIES, Position
+from gossip.logs.logger import get_logger
 from gossip.runtime.streams.watch import Subscription, WatchEnded, WatchRefused
 from gossip.runtime.streams.watchers import ReaderKind, WatchCounts, Watchers
 from gossip.runtime.timers import instant
-from gossip.utils.log import get_logger
 
 MAX_QUEUED_BYTES: Final = 16 * 1_048_576
 """The queue limit of one listener in bytes, enough for a burst of 10,000 one-kilobyte messages."""

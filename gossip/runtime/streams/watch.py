@@ -13,8 +13,8 @@ from typing import Any, Final, Protocol, Self
 
 import msgspec
 
-from gossip.core.effects import NoticeKind
 from gossip.core.errors import ErrorWithReason, GossipError
+from gossip.core.machine.effects import NoticeKind
 from gossip.core.replica.entries import Entry
 
 MAX_QUEUED_BYTES: Final = 4 * 1_048_576

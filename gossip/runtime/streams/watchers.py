@@ -17,8 +17,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from gossip.logs.logger import ThrottledWarnings, get_logger
 from gossip.runtime.streams.watch import Filter, Subscription, SubscriptionItem, WatchRefused
-from gossip.utils.log import ThrottledWarnings, get_logger
 
 WATCHERS: Final = 1_024
 """The maximum number of watchers, enough for a thousand clients and a few status pages."""

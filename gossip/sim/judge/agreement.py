@@ -22,8 +22,8 @@ with the default settings.
                `tests/simulation/troubles.py` wait before their final reads.
 """
 
-from gossip.core.config import Config
 from gossip.core.health import Problem
+from gossip.core.machine.config import Config
 from gossip.sim.history import FaultKind, HealthChecked, Observation, ProcessStarted
 from gossip.sim.judge.checker_state import INCOMPLETE, CheckerState, is_complete
 

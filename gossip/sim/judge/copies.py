@@ -12,7 +12,7 @@ a node returns either the write itself or one that may replace it.
 
 from typing import NamedTuple
 
-from gossip.core.effects import NoticeKind
+from gossip.core.machine.effects import NoticeKind
 from gossip.sim.history import FaultKind, InjectedFault, Logged, Observation, WriteCompleted
 from gossip.sim.judge.checker_state import CheckerState
 from gossip.sim.judge.faults import EXIT_TIMEOUT

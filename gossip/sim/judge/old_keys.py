@@ -12,7 +12,7 @@ that.
 
 from collections import defaultdict
 
-from gossip.core.effects import NoticeKind
+from gossip.core.machine.effects import NoticeKind
 from gossip.sim.history import FaultKind, Logged, Observation, Read
 from gossip.sim.judge.checker_state import CheckerState, Finding
 

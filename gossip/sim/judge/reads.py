@@ -34,7 +34,7 @@ from functools import reduce
 from math import inf
 
 from gossip.core.health import Problem
-from gossip.core.replica.catch_up import COMPARE_TIMEOUT
+from gossip.core.replication.catch_up import COMPARE_TIMEOUT
 from gossip.sim.history import (
     FaultKind,
     HealthChecked,

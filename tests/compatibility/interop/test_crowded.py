@@ -7,7 +7,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from gossip.core.members.sizes import CROWDED_DEGREE
+from gossip.core.roster.sizes import CROWDED_DEGREE
 from tests.support.clients.node_client import dialed
 from tests.support.network.closed_port import CLOSED
 from tests.support.network.ports import free_port
@@ -18,7 +18,7 @@ from tests.support.waiting import eventually
 pytestmark = pytest.mark.full
 
 KEEPING = """
-from gossip.core.members import overlay
+from gossip.core.peering import overlay
 from gossipnode.settings import *
 
 overlay.SETTLED_AGE = float("inf")

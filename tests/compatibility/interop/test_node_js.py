@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from gossip.core.limits import Limits
-from gossip.core.wire.addresses import gossip_url, node_js_takes
+from gossip.core.members.addresses import gossip_url, node_js_takes
 from tests.compatibility.interop.double.urls import dialable
 from tests.support.child_process import run_command
 from tests.support.system import program

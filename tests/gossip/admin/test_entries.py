@@ -28,7 +28,7 @@ from gossip.core.replica.sync_status import NEW
 from gossip.models import EntryRow, NodeRow
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
-from gossip.utils.escaping import visible
+from gossip.texts.escaping import visible
 from tests.support.clients.forms import link, messages, open_form, read_form
 
 pytestmark = pytest.mark.django_db

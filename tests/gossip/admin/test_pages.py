@@ -16,7 +16,7 @@ from django.utils.html import strip_tags
 from gossip.conf.loading import load
 from gossip.core.errors import Unavailable, WriteRefused, WriteUnconfirmed
 from gossip.stores.rows import upsert_peers
-from gossip.utils.http_errors import HINTS
+from gossip.texts.http_errors import HINTS
 from tests.support.clients.forms import link, messages, open_form, read_form
 from tests.support.fakes.fake_node import ME, NOW, FakeNode
 

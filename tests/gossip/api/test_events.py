@@ -5,7 +5,7 @@ import pytest
 
 from gossip.api.events import stream
 from gossip.api.handler import ApiHandler
-from gossip.core.effects import Notice, NoticeKind
+from gossip.core.machine.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
 from gossip.runtime.streams.watch import MAX_QUEUED_BYTES
 from gossip.runtime.streams.watchers import WATCHERS

@@ -5,8 +5,8 @@ import random
 import httpx2
 import pytest
 
-from gossip.core.effects import Notice, NoticeKind
 from gossip.core.errors import Unavailable
+from gossip.core.machine.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
 from gossip.runtime.interfaces import STEP
 from gossip.runtime.streams.watch import MAX_QUEUED_BYTES

@@ -7,7 +7,7 @@ from typing import Any
 import httpx2
 import pytest
 
-from gossip.core.user_messages.items import DeliveredMessage, DeliveryGap, Outgoing
+from gossip.core.machine.message_items import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.services import LIMITS, LONGEST_WAIT, SendRefused
 from tests.gossip.api.event_clients import browsing, heard, parse
 from tests.support.clients.api_tokens import password

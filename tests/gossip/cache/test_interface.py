@@ -17,7 +17,7 @@ from django.utils.safestring import SafeString
 
 from gossip import services
 from gossip.cache import GossipCache, writes
-from gossip.core.replica import quota
+from gossip.core.replication import quota
 from tests.support.waiting import eventually
 
 MISSING = object()

@@ -10,8 +10,8 @@ import pytest
 
 from gossip import services
 from gossip.cache import GossipCache
-from gossip.core.config import Config
-from gossip.core.events import Committed, Started, StopRequested
+from gossip.core.machine.config import Config
+from gossip.core.machine.events import Committed, Started, StopRequested
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
 from gossip.runtime import registry

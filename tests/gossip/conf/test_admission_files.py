@@ -16,7 +16,7 @@ from gossip.conf.admission_files import (
 from gossip.conf.cluster_key import new_key, read_key, write_key
 from gossip.conf.followed_files import MAX_TEXT_SIZE
 from gossip.core.errors import ConfigurationError
-from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
+from gossip.core.trust.admission_rules import Admission, ClusterKey, Rules
 from gossip.stores.identity import resolve
 
 OLD, NEW = (write_key(ClusterKey(letter * 32)) for letter in (b"o", b"n"))

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from gossip.conf.cluster_key import new_key, read_key, reveals_key, write_key
-from gossip.core.members.admission_rules import ClusterKey
+from gossip.core.trust.admission_rules import ClusterKey
 
 ZEROS = "gossipkey_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAZClWt"
 """The encoding of 32 zero bytes (CRC-32 190a55ad). Secret scanners rely on this exact format."""

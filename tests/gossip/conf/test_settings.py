@@ -13,9 +13,9 @@ from gossip.conf.cluster_key import new_key, write_key
 from gossip.conf.memory_limit import memory_limit
 from gossip.conf.mistakes import fixed_limits
 from gossip.conf.variables import FIELDS, VARIABLES, describe_variables
-from gossip.core.config import Config
 from gossip.core.errors import ConfigurationError
-from gossip.core.members.admission_rules import Admission
+from gossip.core.machine.config import Config
+from gossip.core.trust.admission_rules import Admission
 
 CWD = Path("/somewhere")
 SECRET_NAMES = sorted(variable.name for variable in VARIABLES if variable.secret)

@@ -7,7 +7,7 @@ import pytest
 from gossip.core import client_rules
 from gossip.core.client_rules import plan_delete
 from gossip.core.errors import Unsure
-from gossip.core.events import KeyWrite
+from gossip.core.machine.events import KeyWrite
 from gossip.core.replica.conditions import Absent, AtVersion
 from gossip.core.replica.entries import Entry
 

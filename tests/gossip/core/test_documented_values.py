@@ -10,13 +10,13 @@ from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-from gossip.core.context import CloseCode
 from gossip.core.limits import Limits
-from gossip.core.members.admission_rules import ACCEPTOR, DIALER, ClusterKey, Handshake
-from gossip.core.members.member import Verdict, read_row
+from gossip.core.machine.context import CloseCode
 from gossip.core.members.record import NodeKey
 from gossip.core.replica.digests import PARTS, element_of
 from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
+from gossip.core.roster.member import Verdict, read_row
+from gossip.core.trust.admission_rules import ACCEPTOR, DIALER, ClusterKey, Handshake
 from gossip.core.wire.ciphers import KeyPair
 from gossip.core.wire.decoding import decode
 from gossip.core.wire.messages import Body, Exchange, Join, Unknown

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.durations import describe_duration
+from gossip.core.helpers.durations import describe_duration
 
 
 @pytest.mark.parametrize(

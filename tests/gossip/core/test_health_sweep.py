@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.context import CloseCode
+from gossip.core.machine.context import CloseCode
 from tests.support.core.core_harness import Subject, closed, kinds
 from tests.support.core.frames import exchange
 

@@ -5,8 +5,8 @@ from itertools import pairwise
 
 import pytest
 
-from gossip.core.effects import Send
-from gossip.core.events import LinkBlocked, LinkId
+from gossip.core.machine.effects import Send
+from gossip.core.machine.events import LinkBlocked, LinkId
 from tests.support.core.core_harness import Subject, kinds
 from tests.support.core.frames import exchange, message
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.events import StopRequested
+from gossip.core.machine.events import StopRequested
 from tests.support.core.core_harness import hops, mesh, sent
 from tests.support.core.frames import entry, row, rows, sync
 

@@ -1,7 +1,7 @@
 """Tests of the table of open links, and of the choice between duplicate links to one peer."""
 
-from gossip.core.events import Instant, LinkId
-from gossip.core.links import Link, Links
+from gossip.core.machine.events import Instant, LinkId
+from gossip.core.machine.links import Link, Links
 
 NOW = Instant(10.0, 0)
 

@@ -6,7 +6,8 @@ import msgspec
 import pytest
 
 import gossip.core
-from gossip.core.events import (
+from gossip.core.limits import Limits
+from gossip.core.machine.events import (
     ForgetRequested,
     FrameReceived,
     LinkId,
@@ -15,7 +16,6 @@ from gossip.core.events import (
     StopRequested,
     TimerFired,
 )
-from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberFilter
 from tests.support.core.core_harness import (

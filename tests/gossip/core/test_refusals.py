@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from gossip.core.effects import Effect, Notice
-from gossip.core.events import Fetched
 from gossip.core.limits import Limits
+from gossip.core.machine.effects import Effect, Notice
+from gossip.core.machine.events import Fetched
 from tests.support.core.core_harness import BOOTSTRAP, Subject, bootstrapped, mesh
 from tests.support.core.frames import Frame, exchange, heartbeat, legacy_join, message
 

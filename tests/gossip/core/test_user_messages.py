@@ -7,13 +7,13 @@ import msgspec
 import pytest
 from msgspec import Raw
 
-from gossip.core.effects import Deliver, Effect, Notice
-from gossip.core.events import LinkBlocked, LinkId, LinkWritable, SendRequested
 from gossip.core.limits import Limits
-from gossip.core.members.admission_rules import Admission
+from gossip.core.machine.effects import Deliver, Effect, Notice
+from gossip.core.machine.events import LinkBlocked, LinkId, LinkWritable, SendRequested
+from gossip.core.machine.message_items import DeliveryGap, Outgoing
 from gossip.core.members.record import NodeKey, bound_id
+from gossip.core.trust.admission_rules import Admission
 from gossip.core.user_messages.inbound import MAX_FRESH_AGE
-from gossip.core.user_messages.items import DeliveryGap, Outgoing
 from gossip.core.user_messages.outbound import signed_text
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MAX_POST_ITEMS, Ack, Post, Round

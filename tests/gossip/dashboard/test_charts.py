@@ -3,8 +3,8 @@ from math import comb
 import msgspec
 
 from gossip.core.limits import Limits
-from gossip.core.members.overlay import TOPOLOGY_MAX_LINKS
 from gossip.core.members.record import PeerRecord
+from gossip.core.peering.overlay import TOPOLOGY_MAX_LINKS
 from gossip.core.stats import MemberView
 from gossip.dashboard.charts import picture
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.config import Config
+from gossip.core.machine.config import Config
 from gossip.core.replica.entries import Entry
 from gossip.host.builder import DatabaseState
 from gossip.runtime.interfaces import EpochOver

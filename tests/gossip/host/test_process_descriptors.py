@@ -11,9 +11,9 @@ pytestmark = pytest.mark.slow
 
 ASK = """
 import resource
-from gossip.runtime import logs
+from gossip.logs import configuration
 from gossip.host.process import accepted_sockets
-logs.configure("info")
+configuration.configure("info")
 print(accepted_sockets({wanted}), resource.getrlimit(resource.RLIMIT_NOFILE)[0])
 """
 

@@ -9,7 +9,7 @@ from asgiref.sync import sync_to_async
 from django.db import connections
 
 from gossip import background, services, signals
-from gossip.core.user_messages.items import DeliveredMessage, DeliveryGap
+from gossip.core.machine.message_items import DeliveredMessage, DeliveryGap
 from gossip.runtime import registry
 from gossip.runtime.streams import listeners, watch
 from gossip.runtime.tasks import Tasks

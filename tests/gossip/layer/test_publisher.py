@@ -20,7 +20,7 @@ from gossip.layer.groups import ENTRIES, MEMBERS, group_name, message_of
 from gossip.runtime.streams import watch
 from gossip.services import Change, ChangeKind
 from gossip.testing import memory_node
-from gossip.utils.console_messages import describe
+from gossip.texts.console_messages import describe
 from tests.support.fakes.loop_clock import advance_clock
 from tests.support.waiting import DEADLINE, until
 

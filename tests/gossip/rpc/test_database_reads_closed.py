@@ -8,8 +8,8 @@ import pytest
 
 from gossip.core.errors import Unavailable
 from gossip.core.replica.entries import Entry
-from gossip.rpc import database_reads
-from gossip.rpc.database_reads import StoredEntries
+from gossip.stores import database_reads
+from gossip.stores.database_reads import StoredEntries
 from gossip.stores.rows import upsert_entries
 from tests.gossip.stores.databases import database_at
 from tests.support.waiting import DEADLINE, until

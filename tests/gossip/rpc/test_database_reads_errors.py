@@ -6,8 +6,8 @@ import pytest
 from django.core.exceptions import SynchronousOnlyOperation
 
 from gossip.core.errors import ConfigurationError, Unavailable
-from gossip.rpc import database_reads
-from gossip.rpc.database_reads import NEEDS_THREADS, DirectReads, StoredEntries
+from gossip.stores import database_reads
+from gossip.stores.database_reads import NEEDS_THREADS, DirectReads, StoredEntries
 
 
 def failing(error):

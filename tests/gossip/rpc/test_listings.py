@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from gossip.core.events import KeyWrite
+from gossip.core.machine.events import KeyWrite
 from gossip.core.replica.entries import Entry
 from gossip.rpc.remote import LISTINGS_AT_ONCE
 from gossip.runtime.interfaces import STEP

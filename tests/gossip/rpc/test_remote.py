@@ -17,7 +17,6 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import MemberFilter, Stats
 from gossip.rpc import client as upstream
 from gossip.rpc import protocol
-from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.protocol import Worker
 from gossip.rpc.server import RpcServer, local_address, serve_locally
 from gossip.rpc.snapshot import parse, take
@@ -25,6 +24,7 @@ from gossip.runtime.interfaces import STEP
 from gossip.runtime.scans import Scan
 from gossip.runtime.streams.watch import ChangeFilter, WatchEnded
 from gossip.runtime.timers import instant
+from gossip.stores.database_reads import StoredEntries
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
 from tests.gossip.rpc.fake_worker import STORED, World, alias, world

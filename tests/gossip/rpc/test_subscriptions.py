@@ -9,7 +9,7 @@ import pytest
 
 from gossip.core import user_messages
 from gossip.core.errors import Unavailable
-from gossip.core.events import Instant
+from gossip.core.machine.events import Instant
 from gossip.core.replica.entries import Entry
 from gossip.rpc.server import SOCKET, RpcServer, serve_locally
 from gossip.runtime.streams.listeners import Gap, Message, Topics

@@ -4,9 +4,9 @@ import asyncio
 import threading
 from collections.abc import Iterator
 
-from gossip.core.config import Config
-from gossip.core.effects import Dial
-from gossip.core.events import Restored, Started
+from gossip.core.machine.config import Config
+from gossip.core.machine.effects import Dial
+from gossip.core.machine.events import Restored, Started
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from gossip.core.events import Event
+from gossip.core.machine.events import Event
 from gossip.runtime.inbox import Inbox
 from gossip.runtime.streams.feed import Feed
 from gossip.runtime.streams.watch import ChangeFilter, Watch

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from gossip.core.effects import NotifyWatchers, StoreEntry
-from gossip.core.events import LinksWanted, StopRequested
+from gossip.core.machine.effects import NotifyWatchers, StoreEntry
+from gossip.core.machine.events import LinksWanted, StopRequested
 from gossip.core.replica.entries import Entry
 from gossip.runtime.change_counters import CounterReader
 from gossip.runtime.driver import Driver

@@ -2,8 +2,8 @@ import asyncio
 
 from structlog.testing import capture_logs
 
-from gossip.core.effects import Dial
-from gossip.core.events import DialFailed
+from gossip.core.machine.effects import Dial
+from gossip.core.machine.events import DialFailed
 from gossip.runtime.connections import DialRunner
 from gossip.runtime.interfaces import Dialer, DialRefused, Hub
 from gossip.runtime.tasks import cancel

@@ -3,7 +3,7 @@ import asyncio
 import pytest
 import pytest_asyncio
 
-from gossip.core.events import FrameReceived, LinkClosed, LinkId, LinkOpened
+from gossip.core.machine.events import FrameReceived, LinkClosed, LinkId, LinkOpened
 from gossip.runtime.connections import WAITING_FRAMES, WAITING_SIZE, LinkConnection
 from gossip.runtime.inbox import Inbox
 from tests.gossip.runtime.queue_readers import drain

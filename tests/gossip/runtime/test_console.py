@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from gossip.runtime.console import MAX_NAMES
+from gossip.logs.console import MAX_NAMES
 from tests.support.child_process import clean_environment
 from tests.support.clients.terminal import COLOR, OnTerminal
 
@@ -15,10 +15,10 @@ pytestmark = pytest.mark.slow
 
 HEAD = """
 import logging
-from gossip.core.effects import Notice, NoticeKind
-from gossip.runtime import logs
+from gossip.core.machine.effects import Notice, NoticeKind
+from gossip.logs import configuration
 from gossip.runtime.notices import log_notice
-from gossip.utils.log import get_logger
+from gossip.logs.logger import get_logger
 log = get_logger()
 """
 ID = "0x" + "0123456789abcdef" * 4
@@ -26,7 +26,7 @@ HOSTILE = "a\x1b[2J\x9b\r\n\u202eb"
 ESCAPED = r"a\u001b[2J\u009b\u000d\u000a\u202eb"
 
 
-def run(code, setup="logs.configure('info')", **variables):
+def run(code, setup="configuration.configure('info')", **variables):
     usual = {"DJANGO_SETTINGS_MODULE": "gossipnode.settings", "TERM": "xterm", "NO_COLOR": ""}
     command = [sys.executable, "-c", f"{HEAD}{setup}\n{code}"]
     with OnTerminal(command, env=clean_environment(**usual | variables)) as terminal:
@@ -71,7 +71,7 @@ def test_control_characters_from_peers_and_libraries_are_escaped():
         "log_notice(Notice(NoticeKind.PEER_UPDATED, 'a', text, text))\n"
         "log.warning(text, field=text); logging.getLogger(text).error(text)\n"
         "log.info('listening', url=text)\n"
-        "from gossip.runtime.console import console\n"
+        "from gossip.logs.console import console\n"
         "console().show(logging.WARNING, text, text)\n"
         "try: raise ValueError(text)\n"
         "except ValueError: log.exception('node_failed')",
@@ -105,7 +105,7 @@ def test_time_is_in_users_time_zone_although_django_uses_utc():
 def test_routine_startup_events_are_shown_only_at_debug_level():
     code = "log.info('database', name='a.sqlite3')"
     assert lines(code) == []
-    debug = "logs.configure('debug')"
+    debug = "configuration.configure('debug')"
     assert lines(code, setup=debug) == ["INFO    The node's database is a.sqlite3."]
 
 
@@ -139,7 +139,7 @@ def test_lasting_redis_error_does_not_hide_different_one():
 
 def test_same_redis_error_is_shown_again_after_thirty_seconds():
     shown = lines(
-        f"{REDIS_USERS}from gossip.runtime import console\n"
+        f"{REDIS_USERS}from gossip.logs import console\n"
         "console.monotonic = lambda: 100; layer.fail(error)\n"
         "console.monotonic = lambda: 129; view.fail(error)\n"
         "console.monotonic = lambda: 131; lease.fail(error)"
@@ -153,7 +153,7 @@ def test_same_redis_error_is_shown_again_after_thirty_seconds():
 def test_every_redis_outage_is_shown_although_one_user_never_reports_recovery(level, expected):
     outage = "lease.fail(error); lease.recover()\n"
     code = f"{REDIS_USERS}layer.fail(error); view.fail(error)\n{outage * 2}"
-    shown = lines(code, setup=f"logs.configure({level!r})")
+    shown = lines(code, setup=f"configuration.configure({level!r})")
     assert [line.split()[0] for line in shown] == expected
 
 
@@ -181,16 +181,17 @@ def test_warning_is_logged_if_stderr_has_only_write_and_flush():
 
 
 def test_dropped_lines_are_reported_in_terminal_format():
-    [notice, _] = lines("logs.STDERR.dropped = 3; log.info('stopped')")
+    [notice, _] = lines("configuration.STDERR.dropped = 3; log.info('stopped')")
     assert notice.startswith("WARNING Dropped 3 log lines")
 
 
 @pytest.mark.parametrize(
     "setup",
     [
-        "logs.settings.LOGGING_CONFIG = None; logs.configure('info')",
-        "logs.settings.LOGGING = {'root': {'handlers': ['own']}}; logs.configure('info')",
-        "logs.configure('info', embedded=True)",
+        "configuration.settings.LOGGING_CONFIG = None; configuration.configure('info')",
+        "configuration.settings.LOGGING = {'root': {'handlers': ['own']}};"
+        " configuration.configure('info')",
+        "configuration.configure('info', embedded=True)",
     ],
 )
 def test_owners_handler_is_kept_on_terminal(setup):

@@ -7,9 +7,9 @@ from random import Random
 
 import pytest
 
-from gossip.core.config import Config
-from gossip.core.effects import Dial
-from gossip.core.events import KeyWrite, Started
+from gossip.core.machine.config import Config
+from gossip.core.machine.effects import Dial
+from gossip.core.machine.events import KeyWrite, Started
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
 from gossip.runtime.driver import Driver

@@ -8,7 +8,8 @@ from functools import partial
 import pytest
 from structlog.testing import capture_logs
 
-from gossip.core.effects import (
+from gossip.core.errors import WriteRefused, WriteUnanswered
+from gossip.core.machine.effects import (
     CloseLink,
     Commit,
     Dial,
@@ -25,8 +26,7 @@ from gossip.core.effects import (
     StoreEntry,
     StorePeer,
 )
-from gossip.core.errors import WriteRefused, WriteUnanswered
-from gossip.core.events import (
+from gossip.core.machine.events import (
     CommitFailed,
     Committed,
     DialFailed,
@@ -46,9 +46,9 @@ from gossip.core.events import (
     TimerFired,
     WriteRequested,
 )
+from gossip.core.machine.message_items import Outgoing
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.user_messages.items import Outgoing
 from gossip.runtime.connections import HIGH_WATER
 from gossip.runtime.driver import SLICE_EVENTS, Driver
 from gossip.runtime.interfaces import DialRefused, Hub, TakenOver

@@ -7,9 +7,9 @@ from random import Random
 
 import pytest
 
-from gossip.core.effects import Commit
 from gossip.core.errors import WriteRefused, WriteUnconfirmed
-from gossip.core.events import Committed, KeyWrite, Started, WriteRequested
+from gossip.core.machine.effects import Commit
+from gossip.core.machine.events import Committed, KeyWrite, Started, WriteRequested
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
 from gossip.runtime.driver import Driver
@@ -75,7 +75,7 @@ class Cluster:
 
 @pytest.fixture
 async def cluster(monkeypatch):
-    monkeypatch.setattr("gossip.core.replica.handover.HANDOVER_TIMEOUT", 0)
+    monkeypatch.setattr("gossip.core.replication.handover.HANDOVER_TIMEOUT", 0)
     made = Cluster()
     theirs = config(node_id="0xpeer", gossip_endpoint="ws://peer.example:3001/ws")
     async with running(Node(theirs, Random(2))) as peer:

@@ -7,7 +7,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from gossip.core.errors import WriteRefused, WriteUnanswered
-from gossip.core.events import TagRequested
+from gossip.core.machine.events import TagRequested
 from gossip.runtime import saved_tags
 from gossip.runtime.driver import Driver
 from gossip.runtime.interfaces import TakenOver

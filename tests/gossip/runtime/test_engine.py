@@ -7,9 +7,9 @@ import pytest
 import pytest_asyncio
 from structlog.testing import capture_logs
 
-from gossip.core.effects import Effect, Send
 from gossip.core.errors import ConfigurationError, WriteRefused, WriteUnanswered
-from gossip.core.events import (
+from gossip.core.machine.effects import Effect, Send
+from gossip.core.machine.events import (
     CommitFailed,
     Event,
     LinkId,

@@ -2,8 +2,8 @@ import asyncio
 
 from structlog.testing import capture_logs
 
-from gossip.core.effects import Fetch
-from gossip.core.events import Fetched
+from gossip.core.machine.effects import Fetch
+from gossip.core.machine.events import Fetched
 from gossip.runtime.fetches import MAX_FETCHES, FetchRunner
 from gossip.runtime.interfaces import Fetcher, FetchRefused
 from gossip.runtime.tasks import Tasks

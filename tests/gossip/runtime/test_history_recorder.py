@@ -5,8 +5,8 @@ from collections import Counter
 import msgspec
 import pytest
 
-from gossip.core.effects import Notice, NoticeKind
-from gossip.core.events import Instant
+from gossip.core.machine.effects import Notice, NoticeKind
+from gossip.core.machine.events import Instant
 from gossip.core.members.record import PeerRecord
 from gossip.core.stats import Overview, Stats
 from gossip.runtime import history_recorder

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from gossip.core.events import KeyWrite
+from gossip.core.machine.events import KeyWrite
 from gossip.runtime.in_process import STEPS_AT_ONCE
 from gossip.runtime.interfaces import STEP
 from gossip.runtime.scans import Scan

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from gossip.core.errors import WriteRefused
-from gossip.core.user_messages.items import Outgoing
+from gossip.core.machine.message_items import Outgoing
 from gossip.runtime.engine import Engine
 from gossip.runtime.message_queue import SendRefused
 from tests.support.fakes.runtime_fakes import memory_components

@@ -7,7 +7,7 @@ import pytest
 from gossip import services
 from gossip.core import client_rules
 from gossip.core.errors import Unsure
-from gossip.core.events import WriteRequested
+from gossip.core.machine.events import WriteRequested
 from gossip.core.replica.entries import Entry
 from gossip.services.reads import Listing, aslices_of
 from tests.gossip.runtime.engine_with_fakes import World

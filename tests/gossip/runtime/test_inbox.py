@@ -1,6 +1,6 @@
 from collections import deque
 
-from gossip.core.events import (
+from gossip.core.machine.events import (
     Event,
     FrameReceived,
     KeyWrite,

@@ -17,15 +17,15 @@ ENVIRONMENT = clean_environment(DJANGO_SETTINGS_MODULE="gossipnode.settings")
 def run(code: str) -> subprocess.CompletedProcess[str]:
     """Run this code in a new process, where `log` is the logger of a module of ours."""
     head = (
-        "import logging, structlog; from gossip.runtime import logs\n"
-        "from gossip.utils.log import get_logger; log = get_logger()\n"
+        "import logging, structlog; from gossip.logs import configuration\n"
+        "from gossip.logs.logger import get_logger; log = get_logger()\n"
     )
     return run_python("-c", head + code, env=ENVIRONMENT)
 
 
 def logged(code: str, level: str = "info") -> list[str]:
     """Configure the log in a new process, run this code there, and return the lines."""
-    done = run(f"logs.configure({level!r})\n{code}")
+    done = run(f"configuration.configure({level!r})\n{code}")
     assert done.stdout == ""
     return done.stderr.splitlines()
 
@@ -33,7 +33,7 @@ def logged(code: str, level: str = "info") -> list[str]:
 def test_each_event_is_one_line_of_key_value_pairs() -> None:
     """The format also applies to messages from libraries, and after a second `configure` call."""
     ours, theirs, defect = logged(
-        "logs.configure('info')\n"
+        "configuration.configure('info')\n"
         "log.info('peer_joined', subject='0x1 2', links=3)\n"
         "logging.getLogger('django').warning('odd %s', 'thing')\n"
         "try: 1 / 0\n"
@@ -95,7 +95,7 @@ def test_events_go_to_structlog_if_project_configured_it() -> None:
 
 def test_embedded_node_does_not_reformat_project_logs() -> None:
     done = run(
-        "logs.configure('info', embedded=True)\n"
+        "configuration.configure('info', embedded=True)\n"
         "log.info('peer_joined', links=3); log.debug('dial_failed')\n"
         "logging.getLogger('shop').info('quiet'); logging.getLogger('shop').warning('sold out')\n"
         "structlog.get_logger().info('order_paid')"
@@ -108,7 +108,8 @@ def test_embedded_node_does_not_reformat_project_logs() -> None:
 
 def test_embedded_node_adds_no_handler_if_project_has_one() -> None:
     done = run(
-        "logging.basicConfig(format='shop: %(message)s'); logs.configure('info', embedded=True)\n"
+        "logging.basicConfig(format='shop: %(message)s')\n"
+        "configuration.configure('info', embedded=True)\n"
         "log.info('peer_joined'); log.warning('peer_lost')"
     )
     assert done.stderr == "shop: event=peer_lost\n"
@@ -117,7 +118,7 @@ def test_embedded_node_adds_no_handler_if_project_has_one() -> None:
 def test_log_record_has_file_and_function_of_caller():
     done = run(
         "logging.basicConfig(format='%(filename)s %(funcName)s')\n"
-        "from gossip.utils.log import Outage, ThrottledWarnings\n"
+        "from gossip.logs.logger import Outage, ThrottledWarnings\n"
         "def work(): log.error('a'); ThrottledWarnings().warn('b'); Outage('c').begin('')\n"
         "work()"
     )
@@ -127,9 +128,9 @@ def test_log_record_has_file_and_function_of_caller():
 def flooding(embedded, then):
     """Start a process that logs 3 MB, and then prints how many lines it has dropped."""
     code = (
-        "from gossip.runtime import logs; from gossip.utils.stderr import STDERR\n"
-        "from gossip.utils.log import get_logger; log = get_logger()\n"
-        f"logs.configure('info', embedded={embedded})\n"
+        "from gossip.logs import configuration; from gossip.logs.stderr import STDERR\n"
+        "from gossip.logs.logger import get_logger; log = get_logger()\n"
+        f"configuration.configure('info', embedded={embedded})\n"
         "for number in range(300): log.info('flood', text='x' * 10_000)\n"
         f"log.error('last'); print(STDERR.dropped, flush=True); {then}"
     )
@@ -159,8 +160,8 @@ def test_process_exits_even_if_stderr_is_never_read(closes):
 
 def test_blocked_stderr_makes_warning_calls_wait_but_not_info_calls():
     joined, removed = logged(
-        "import os, threading; from gossip.utils import stderr; stderr.WRITE_TIMEOUT = 60\n"
-        "from gossip.core.effects import Notice, NoticeKind\n"
+        "import os, threading; from gossip.logs import stderr; stderr.WRITE_TIMEOUT = 60\n"
+        "from gossip.core.machine.effects import Notice, NoticeKind\n"
         "from gossip.runtime.notices import log_notice\n"
         "read, write = threading.Event(), os.write\n"
         "os.write = lambda *given: write(*given) if read.wait(10) else os._exit(1)\n"
@@ -174,7 +175,7 @@ def test_blocked_stderr_makes_warning_calls_wait_but_not_info_calls():
 
 def test_last_log_line_is_written_before_abrupt_exit():
     [line] = logged(
-        "import os; from gossip.utils import stderr; stderr.WRITE_TIMEOUT = 60\n"
+        "import os; from gossip.logs import stderr; stderr.WRITE_TIMEOUT = 60\n"
         "log.error('last'); os._exit(0)"
     )
     assert line.endswith("event=last")
@@ -182,10 +183,10 @@ def test_last_log_line_is_written_before_abrupt_exit():
 
 def test_project_that_configures_logging_itself_keeps_its_handlers_and_levels():
     done = run(
-        "logs.settings.LOGGING_CONFIG = None\n"
+        "configuration.settings.LOGGING_CONFIG = None\n"
         "logging.basicConfig(format='own: %(message)s')\n"
         "logging.getLogger('django').setLevel('WARNING')\n"
-        "logs.configure('info'); logs.configure('info')\n"
+        "configuration.configure('info'); configuration.configure('info')\n"
         "log.info('peer_joined'); logging.getLogger('django.request').warning('Not Found')"
     )
     assert done.stderr == "own: event=peer_joined\nown: Not Found\n"

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from gossip.core.user_messages.items import Outgoing
+from gossip.core.machine.message_items import Outgoing
 from gossip.runtime import message_queue
 from gossip.runtime.message_queue import MessageQueue, SendRefused
 from tests.support.waiting import until

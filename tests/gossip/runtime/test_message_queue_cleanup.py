@@ -3,7 +3,7 @@
 import asyncio
 import weakref
 
-from gossip.core.user_messages.items import Outgoing
+from gossip.core.machine.message_items import Outgoing
 from gossip.runtime.message_queue import MessageQueue
 
 

@@ -3,8 +3,8 @@ import time
 
 from structlog.testing import capture_logs
 
-from gossip.core.effects import SetTimer
-from gossip.core.events import Event, TimerFired
+from gossip.core.machine.effects import SetTimer
+from gossip.core.machine.events import Event, TimerFired
 from gossip.runtime.timers import Timers, instant
 from tests.support.waiting import until
 

@@ -3,7 +3,7 @@
 import asyncio
 import weakref
 
-from gossip.core.effects import SetTimer
+from gossip.core.machine.effects import SetTimer
 from gossip.runtime.timers import Timers, instant
 from tests.support.waiting import until
 

@@ -1,6 +1,6 @@
 import pytest
 
-from gossip.core.members.admission_rules import Admission
+from gossip.core.trust.admission_rules import Admission
 from gossip.runtime.websocket import UNPROVEN_LIMIT, UnprovenInput, truncate_reason
 from tests.support.core.core_handshake import ACCEPTOR, DIALER, Meeting, rules
 

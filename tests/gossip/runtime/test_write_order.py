@@ -5,8 +5,8 @@ from random import Random
 
 import pytest
 
-from gossip.core.effects import Reply
-from gossip.core.events import KeyWrite
+from gossip.core.machine.effects import Reply
+from gossip.core.machine.events import KeyWrite
 from gossip.runtime.engine import Engine
 from gossip.runtime.write_queue import LARGE_VALUES_AT_ONCE, SMALL_KEYS, SMALL_VALUE, WriteQueue
 from tests.support.fakes.runtime_fakes import EmptyPast, memory_components

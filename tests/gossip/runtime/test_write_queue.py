@@ -5,9 +5,9 @@ from collections.abc import Sized
 
 import pytest
 
-from gossip.core.effects import Reply
 from gossip.core.errors import WriteRefused, WriteUnanswered, WriteUnconfirmed
-from gossip.core.events import KeyWrite, WriteRequested
+from gossip.core.machine.effects import Reply
+from gossip.core.machine.events import KeyWrite, WriteRequested
 from gossip.runtime import write_queue
 from gossip.runtime.write_queue import LARGE_WAITING, SMALL_KEYS, WriteQueue
 from tests.support.waiting import DEADLINE, until

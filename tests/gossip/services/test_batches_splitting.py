@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.events import KeyWrite
+from gossip.core.machine.events import KeyWrite
 from gossip.services import LIMITS
 from gossip.services.batches import batched
 

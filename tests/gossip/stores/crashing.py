@@ -83,7 +83,7 @@ class _Reach:
 
 
 async def _write(make: Callable[..., Any], reach: _Reach) -> None:
-    from gossip.core.events import RequestId
+    from gossip.core.machine.events import RequestId
     from gossip.core.members.record import PeerRecord
     from gossip.core.replica.entries import Entry
 

@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Iterator
 
 from gossip.core.limits import Limits
+from gossip.formats.detection import Format
+from gossip.formats.reading import Reader
 from gossip.stores.archive import ImportProgress, merge
-from gossip.transfer.formats.detection import Format
-from gossip.transfer.formats.reading import Reader
 
 LINE = Limits().value + 8_192
 """The maximum size of an export line in bytes: the largest value, plus the other fields."""

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from gossip.core.events import RequestId
+from gossip.core.machine.events import RequestId
 from gossip.core.replica.entries import Entry
 from gossip.stores import journal as module
 from gossip.stores.journal import DatabaseJournal

@@ -10,10 +10,10 @@ from pytest_django import DjangoDbBlocker
 from gossip.core.errors import ConfigurationError
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import MAX_VERSION, Entry
+from gossip.formats.json_scanner import ArchiveFault
 from gossip.stores.archive import BATCH_SIZE, ImportProgress, export_chunks, has_table
 from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import stored_epoch, upsert_entries
-from gossip.transfer.formats.json_scanner import ArchiveFault
 from tests.gossip.stores.databases import database_at, stored
 from tests.gossip.stores.exports import read
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from django.db import connections, transaction
 
-from gossip.core.events import RequestId
+from gossip.core.machine.events import RequestId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.stores import journal as module

@@ -14,14 +14,14 @@ from msgspec.json import encode
 from structlog.testing import capture_logs
 
 from gossip.core.errors import ConfigurationError, Unavailable
-from gossip.core.events import RequestId
 from gossip.core.limits import Limits
+from gossip.core.machine.events import RequestId
 from gossip.core.replica.canonical_json import normalise
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.models import DamagedRow
-from gossip.rpc.database_reads import StoredEntries
 from gossip.stores import archive
+from gossip.stores.database_reads import StoredEntries
 from gossip.stores.entry_row import entry_to_row
 from gossip.stores.integrity import entry_from_row
 from gossip.stores.loading import begin_epoch, load_damaged, load_entries, restore_entries

@@ -9,14 +9,14 @@ from msgspec.structs import fields, replace
 
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import FIELDS, MAX_VERSION, SIGNATURE_LENGTH, Entry, field_values
+from gossip.formats.reading import Reader
+from gossip.formats.spool import Spool
 from gossip.models import EntryRow
 from gossip.stores.archive import export_chunks
 from gossip.stores.entry_row import COLUMNS
 from gossip.stores.loading import restore_entries
 from gossip.stores.rows import upsert_entries
 from gossip.transfer.files import backup_entries
-from gossip.transfer.formats.reading import Reader
-from gossip.transfer.formats.spool import Spool
 
 ENTRY = Entry(
     key="a\x00b",

@@ -9,7 +9,7 @@ import pytest
 from django.db import connections
 from structlog.testing import capture_logs
 
-from gossip.core.events import RequestId
+from gossip.core.machine.events import RequestId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus

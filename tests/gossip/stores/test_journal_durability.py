@@ -12,7 +12,7 @@ from random import Random
 
 import pytest
 
-from gossip.core.events import RequestId, Started
+from gossip.core.machine.events import RequestId, Started
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
 from gossip.runtime.engine import Engine, EngineComponents, Loaded

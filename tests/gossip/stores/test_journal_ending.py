@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.events import RequestId
+from gossip.core.machine.events import RequestId
 from gossip.core.replica.entries import Entry
 from gossip.stores.journal import ENDED, POLL_INTERVAL, Watchdog
 from tests.gossip.stores.journals import running

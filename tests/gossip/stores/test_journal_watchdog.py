@@ -10,7 +10,7 @@ import pytest
 from django.db import connections
 from structlog.testing import capture_logs
 
-from gossip.core.events import RequestId
+from gossip.core.machine.events import RequestId
 from gossip.core.replica.entries import Entry
 from gossip.stores import journal as hanging
 from gossip.stores.journal import HANG_POLLS, Watchdog

@@ -7,10 +7,10 @@ from contextlib import closing
 import pytest
 
 from gossip.core.replica.entries import Entry
+from gossip.formats.spool import Spool
 from gossip.stores.archive import export_chunks, merge, with_stored
 from gossip.stores.loading import load_entries, restore_entries
 from gossip.stores.rows import upsert_entries
-from gossip.transfer.formats.spool import Spool
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager, suppress
 
 from websockets.asyncio.server import ServerConnection, serve
 
-from gossip.core.effects import Dial
+from gossip.core.machine.effects import Dial
 from gossip.runtime.interfaces import DialRefused
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.resolver import Resolver

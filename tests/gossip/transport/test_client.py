@@ -12,8 +12,8 @@ import pytest
 from websockets.asyncio.server import ServerConnection, serve
 from websockets.http11 import Request, Response
 
-from gossip.core.effects import Dial
-from gossip.core.members.admission_rules import Admission
+from gossip.core.machine.effects import Dial
+from gossip.core.trust.admission_rules import Admission
 from gossip.runtime.interfaces import DialRefused
 from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT, UNPROVEN_LIMIT
 from gossip.transport.client import WebsocketDialer

@@ -11,8 +11,8 @@ import pytest
 from websockets.asyncio.server import ServerConnection
 from websockets.http11 import Request, Response
 
-from gossip.core.effects import Dial, Fetch
-from gossip.core.members.dial_failures import explain_failure
+from gossip.core.machine.effects import Dial, Fetch
+from gossip.core.peering.dial_failures import explain_failure
 from gossip.runtime.interfaces import DialRefused
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.fetcher import HttpFetcher

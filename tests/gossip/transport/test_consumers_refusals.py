@@ -9,7 +9,7 @@ from channels.testing import WebsocketCommunicator
 
 from gossip.conf import data_dir
 from gossip.consumers import GossipConsumer
-from gossip.core.context import CloseCode
+from gossip.core.machine.context import CloseCode
 from gossip.runtime import registry
 from tests.support.fakes.fake_hub import Listening
 from tests.support.waiting import DEADLINE

@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from gossip.conf.parsers import HostRule
-from gossip.core.effects import Fetch
+from gossip.core.machine.effects import Fetch
 from gossip.runtime.interfaces import FetchRefused
 from gossip.transport.fetcher import READ_SIZE, HttpFetcher
 from gossip.transport.resolver import Resolver

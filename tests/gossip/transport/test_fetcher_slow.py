@@ -2,7 +2,7 @@
 
 import asyncio
 
-from gossip.core.effects import Fetch
+from gossip.core.machine.effects import Fetch
 from gossip.transport.fetcher import LARGE_AT_ONCE, LARGE_BYTES, MIN_RATE, HttpFetcher
 from gossip.transport.resolver import Resolver
 from tests.support.fakes.loop_clock import advance_clock

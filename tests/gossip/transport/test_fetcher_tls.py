@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from gossip.core.effects import Fetch
+from gossip.core.machine.effects import Fetch
 from gossip.runtime.interfaces import FetchRefused
 from gossip.transport.fetcher import HttpFetcher
 from tests.gossip.transport.fetching import BODY, MOST, Pinned

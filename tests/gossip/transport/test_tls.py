@@ -15,8 +15,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 from structlog.testing import capture_logs
 
-from gossip.core.effects import Fetch
 from gossip.core.errors import ConfigurationError
+from gossip.core.machine.effects import Fetch
 from gossip.runtime.interfaces import DialRefused, FetchRefused
 from gossip.runtime.problems import process_problems
 from gossip.runtime.tasks import cancel

@@ -5,10 +5,10 @@ from collections import defaultdict
 
 import pytest
 
-from gossip.core.effects import NoticeKind
+from gossip.core.machine.effects import NoticeKind
 from gossip.runtime.streams.listeners import LISTENERS
 from gossip.runtime.streams.watchers import OF_CHANGES
-from gossip.utils.console_messages import SENTENCES, describe, placeholders
+from gossip.texts.console_messages import SENTENCES, describe, placeholders
 from tests.support.child_process import ROOT
 
 LOGGERS = {"log", "_log", "_warnings", "self._warnings", "self.sockets", "self"}

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossip.utils.escaping import in_line, literal, visible
+from gossip.texts.escaping import in_line, literal, visible
 
 
 @pytest.mark.parametrize(

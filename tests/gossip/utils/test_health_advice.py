@@ -1,7 +1,7 @@
 """The dashboard and the admin can explain every problem that the health check reports."""
 
 from gossip.core.health import Problem
-from gossip.utils.health_advice import OTHER, REASONS
+from gossip.texts.health_advice import OTHER, REASONS
 
 
 def test_every_problem_has_exactly_one_explanation():

@@ -6,7 +6,7 @@ from uuid import UUID
 
 import pytest
 
-from gossip.utils.redaction import named_file, without_secrets
+from gossip.texts.redaction import named_file, without_secrets
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,8 @@ from subprocess import PIPE
 
 import pytest
 
-from gossip.utils.health_advice import explain_reason, explain_status
-from gossip.utils.http_errors import HINTS
+from gossip.texts.health_advice import explain_reason, explain_status
+from gossip.texts.http_errors import HINTS
 from gossipnode.cli.main import main
 from tests.support.child_process import running_process
 from tests.support.clients.cli_process import COMMAND, WITHIN, Ended, Script, on_terminal

@@ -5,7 +5,7 @@ from typing import Any
 
 import httpx2
 
-from gossip.utils.http_errors import error_json
+from gossip.texts.http_errors import error_json
 
 URL = "http://node.example:3001/gossip/data/k"
 

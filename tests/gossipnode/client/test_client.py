@@ -205,6 +205,6 @@ def test_client_works_without_django(node: NodeProcess) -> None:
         "gossip.utils",
         "gossip.utils.integrity",
         "gossip.utils.loopback",
-        "gossip.utils.redaction",
+        "gossip.texts.redaction",
     ]
     assert done.stdout == f"1\n{sorted(loaded)}\n"

@@ -8,7 +8,7 @@ import traceback
 import httpx2
 import pytest
 
-from gossip.utils.http_errors import HINTS, error_json
+from gossip.texts.http_errors import HINTS, error_json
 from gossipnode.client import (
     AnswerLost,
     BadRequest,

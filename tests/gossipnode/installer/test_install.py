@@ -7,7 +7,7 @@ from subprocess import CalledProcessError
 import pytest
 
 from gossip.conf.cluster_key import new_key, write_key
-from gossip.core.members.dial_failures import SAME_KEY
+from gossip.core.peering.dial_failures import SAME_KEY
 from gossipnode.installer import Refusal, install, readiness, systemd
 from gossipnode.installer.places import KEYS, TOKENS
 from tests.gossipnode.installer.fake_machine import FIRST, FakeMachine

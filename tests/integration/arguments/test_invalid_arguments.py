@@ -10,11 +10,11 @@ from structlog.testing import capture_logs
 
 from gossip import services
 from gossip.cache import GossipCache
-from gossip.core.events import KeyWrite
-from gossip.core.user_messages.items import Outgoing
+from gossip.core.machine.events import KeyWrite
+from gossip.core.machine.message_items import Outgoing
+from gossip.logs.logger import ThrottledWarnings
 from gossip.services import Absent, All, AtVersion, EntryFault, OneOf, Present, Write, dispatch
 from gossip.templatetags import gossip as filters
-from gossip.utils.log import ThrottledWarnings
 
 pytestmark = pytest.mark.quick
 

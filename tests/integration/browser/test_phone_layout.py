@@ -10,7 +10,7 @@ from contextlib import closing
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from gossip.utils.escaping import visible
+from gossip.texts.escaping import visible
 from tests.support.clients.admin_browser import SUPERUSER
 from tests.support.clients.chromium import Visit, logged_in
 from tests.support.network.ports import free_port

@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from gossip.conf import load
-from gossip.core.members.admission_rules import Admission
+from gossip.core.trust.admission_rules import Admission
 from tests.integration.deployment.strangers import assert_cannot_join, assert_serves_only_probes
 from tests.support import system
 from tests.support.child_process import ROOT, clean_environment, run_command

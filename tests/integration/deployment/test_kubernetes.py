@@ -11,7 +11,7 @@ from websockets.sync.client import connect
 
 from gossip.conf.cluster_key import new_key, write_key
 from gossip.conf.loading import load
-from gossip.core.members.admission_rules import Admission
+from gossip.core.trust.admission_rules import Admission
 from gossip.host.runner import STOP_TIMEOUT
 from tests.integration.deployment.strangers import assert_cannot_join, assert_serves_only_probes
 from tests.support import system

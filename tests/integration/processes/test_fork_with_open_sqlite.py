@@ -159,7 +159,7 @@ def test_read_at_exit_uses_database_while_redis_is_down(site):
 
 def test_database_read_in_atexit_handler_fails_with_process_is_stopping_error(site):
     program = """
-from gossip.rpc.database_reads import StoredEntries
+from gossip.stores.database_reads import StoredEntries
 atexit.register(lambda: print(attempt(lambda: StoredEntries("gossip").get_now(["k"]))))
 """
     assert last_line(site, program) == "this process is stopping"

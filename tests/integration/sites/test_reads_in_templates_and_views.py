@@ -79,7 +79,7 @@ def test_synchronous_reads_in_async_view_use_node_and_fall_back_to_database_if_i
 
 COUNT_CONNECTIONS = """
 from django.db.backends.signals import connection_created
-from gossip.rpc import database_reads
+from gossip.stores import database_reads
 database_reads.KEEP_OPEN, opened = 600, []
 connection_created.connect(lambda **_: opened.append(1), weak=False)
 """

@@ -20,7 +20,7 @@ from itertools import count, pairwise
 from pathlib import Path
 from statistics import median
 
-from gossip.core.links import SETTLED_AGE
+from gossip.core.machine.links import SETTLED_AGE
 from tests.long.benchmarks import many, three_nodes
 from tests.long.benchmarks.case import Unit
 from tests.long.benchmarks.contenders import watched

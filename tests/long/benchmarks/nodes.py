@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
-from gossip.core.context import LATE_FOR
+from gossip.core.machine.context import LATE_FOR
 from tests.support.network.ports import free_port
 from tests.support.nodes.cluster import Cluster
 from tests.support.nodes.node_process import Launch, NodeProcess, started

@@ -8,7 +8,7 @@ from contextlib import ExitStack
 from datetime import datetime
 from random import Random
 
-from gossip.core.effects import NoticeKind
+from gossip.core.machine.effects import NoticeKind
 from gossip.sim.history import FaultKind, InjectedFault, Logged, ProcessStarted
 from tests.long.soak.nodes import SoakNode
 from tests.long.soak.plan import STEPS, Disorder, Mishap, Wrong

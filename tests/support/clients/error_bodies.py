@@ -1,6 +1,6 @@
 """Builds the expected body of an HTTP error, so that tests needn't repeat the wording of hints."""
 
-from gossip.utils.http_errors import HINTS
+from gossip.texts.http_errors import HINTS
 
 
 def error_body(

@@ -6,9 +6,9 @@ The node that opens the connection is called the dialer, and the other one the a
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from gossip.core.effects import CloseLink, Effect, Send
-from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
+from gossip.core.machine.effects import CloseLink, Effect, Send
 from gossip.core.members.record import NodeKey
+from gossip.core.trust.admission_rules import Admission, ClusterKey, Rules
 from tests.support.core.core_harness import Subject
 
 LINK = 1

@@ -14,8 +14,8 @@ from typing import Any, NoReturn
 
 import msgspec
 
-from gossip.core.config import Config
-from gossip.core.effects import (
+from gossip.core.machine.config import Config
+from gossip.core.machine.effects import (
     CloseLink,
     Commit,
     Dial,
@@ -30,7 +30,7 @@ from gossip.core.effects import (
     StoreEntry,
     StorePeer,
 )
-from gossip.core.events import (
+from gossip.core.machine.events import (
     CommitFailed,
     Committed,
     Copies,

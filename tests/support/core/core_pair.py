@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from gossip.core.effects import Effect
+from gossip.core.machine.effects import Effect
 from gossip.core.replica.entries import Entry
 from tests.support.core.core_harness import Subject, sent
 from tests.support.core.frames import Frame, pushed_in

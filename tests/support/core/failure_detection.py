@@ -6,8 +6,8 @@ member too.
 
 from typing import Any
 
-from gossip.core.effects import Effect, NoticeKind
-from gossip.core.members.failure_detector import PERIOD_TIMER
+from gossip.core.machine.effects import Effect, NoticeKind
+from gossip.core.peering.failure_detector import PERIOD_TIMER
 from tests.support.core.core_harness import Subject, sent
 from tests.support.core.frames import exchange
 

@@ -7,12 +7,12 @@ from hashlib import sha256
 from itertools import count
 from typing import Any
 
+from gossip.core.fields import RANGE, pack, to_json
 from gossip.core.members.record import NATIVE, NodeKey, PeerRecord
 from gossip.core.replica.digests import PARTS
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
 from gossip.core.wire.encoding import encode_entry
-from gossip.core.wire.fields import RANGE, pack, to_json
 
 WALL = 1_795_327_401_824
 """Milliseconds: the wall clock at the beginning of a test."""

@@ -4,8 +4,8 @@ import json
 from collections.abc import Iterable
 from typing import Any
 
-from gossip.core.effects import Effect, Fetch
-from gossip.core.events import Fetched
+from gossip.core.machine.effects import Effect, Fetch
+from gossip.core.machine.events import Fetched
 from gossip.core.replica.entries import Entry
 from tests.support.core.core_harness import Subject
 from tests.support.core.frames import Frame, heartbeat

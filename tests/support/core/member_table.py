@@ -6,10 +6,10 @@ A row is one member's entry in that table. A verdict is the member status that a
 from collections.abc import Iterable
 from typing import Any
 
-from gossip.core.effects import Effect
+from gossip.core.fields import to_json
+from gossip.core.machine.effects import Effect
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.wire.fields import to_json
 from tests.support.core.core_harness import ME, Subject, sent
 from tests.support.core.frames import WALL, Frame, exchange, join, parts, record, root, row, rows
 

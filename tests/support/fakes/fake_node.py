@@ -10,12 +10,12 @@ import msgspec
 
 from gossip import __version__
 from gossip.core.errors import GossipError, Unavailable, Unsure, WriteRefused
-from gossip.core.events import KEEP_EXPIRY, Copies, KeyWrite
+from gossip.core.machine.events import KEEP_EXPIRY, Copies, KeyWrite
+from gossip.core.machine.message_items import DeliveredMessage, Outgoing
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberFilter, MemberView, Overview
-from gossip.core.user_messages.items import DeliveredMessage, Outgoing
 from gossip.runtime.history import History, Record
 from gossip.runtime.instruments import Vitals
 from gossip.runtime.interfaces import STEP, Hub

@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator
 from random import Random
 from typing import Any
 
-from gossip.core.config import Config
-from gossip.core.effects import Commit, Dial, Effect, Fetch, HandedOver, Reply
-from gossip.core.events import (
+from gossip.core.machine.config import Config
+from gossip.core.machine.effects import Commit, Dial, Effect, Fetch, HandedOver, Reply
+from gossip.core.machine.events import (
     Committed,
     Event,
     FrameReceived,

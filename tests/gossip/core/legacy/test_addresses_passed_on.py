@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.effects import Effect, Send
+from gossip.core.machine.effects import Effect, Send
 from tests.support.core.core_harness import Subject
 from tests.support.core.frames import heartbeat, names
 

@@ -4,12 +4,12 @@ from itertools import pairwise
 
 import pytest
 
-from gossip.core.effects import Effect, NoticeKind
-from gossip.core.events import Fetched, FrameReceived, LinkId, TimerFired
+from gossip.core.fields import to_json
 from gossip.core.legacy.state_sync import LARGE_BYTES, TURN
 from gossip.core.limits import Limits
+from gossip.core.machine.effects import Effect, NoticeKind
+from gossip.core.machine.events import Fetched, FrameReceived, LinkId, TimerFired
 from gossip.core.replica.entries import Entry
-from gossip.core.wire.fields import to_json
 from tests.support.core.core_harness import ME, Subject, bootstrapped, notices, pushed
 from tests.support.core.frames import WALL, legacy_join
 from tests.support.core.legacy_state import (

@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from gossip.core.effects import CloseLink, Effect, Send
-from gossip.core.events import LinkBlocked, LinkId, LinkWritable
+from gossip.core.fields import to_json
 from gossip.core.limits import Limits
-from gossip.core.wire.fields import to_json
+from gossip.core.machine.effects import CloseLink, Effect, Send
+from gossip.core.machine.events import LinkBlocked, LinkId, LinkWritable
 from tests.support.core.core_harness import ME, Subject, pushed, sent
 from tests.support.core.frames import Frame, entry, heartbeat, message, names, row, sync
 from tests.support.core.member_table import deliver_rows, later, quiet, suspicion, table

@@ -4,10 +4,17 @@ from collections.abc import Callable
 
 import pytest
 
-from gossip.core.effects import Effect, NoticeKind
-from gossip.core.events import Fetched, FrameReceived, LinkClosed, LinkId, Resumed, TimerFired
+from gossip.core.fields import to_json
 from gossip.core.limits import Limits
-from gossip.core.wire.fields import to_json
+from gossip.core.machine.effects import Effect, NoticeKind
+from gossip.core.machine.events import (
+    Fetched,
+    FrameReceived,
+    LinkClosed,
+    LinkId,
+    Resumed,
+    TimerFired,
+)
 from tests.support.core.core_harness import Subject, closed, dials, notices, pushed
 from tests.support.core.frames import endpoint, heartbeat, legacy_join
 from tests.support.core.legacy_state import STATE, counting, fetches, keys, known, state

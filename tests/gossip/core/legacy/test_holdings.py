@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from gossip.core.events import Started
+from gossip.core.machine.events import Started
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW
 from tests.support.core.core_harness import BOOTSTRAP, Subject, pushed

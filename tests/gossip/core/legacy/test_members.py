@@ -2,9 +2,9 @@
 
 import pytest
 
-from gossip.core.context import CloseCode
-from gossip.core.effects import Effect, NoticeKind, SetTimer, StorePeer
-from gossip.core.events import DialFailed, ForgetRequested, Started
+from gossip.core.machine.context import CloseCode
+from gossip.core.machine.effects import Effect, NoticeKind, SetTimer, StorePeer
+from gossip.core.machine.events import DialFailed, ForgetRequested, Started
 from gossip.core.replica.entries import Entry
 from tests.support.core.core_harness import Subject, closed, dials, kinds, notices, sent
 from tests.support.core.frames import WALL, endpoint, heartbeat, join, message, names, row

@@ -2,9 +2,9 @@
 
 import pytest
 
-from gossip.core.context import CloseCode
-from gossip.core.events import DialFailed, Fetched
-from gossip.core.wire.fields import to_json
+from gossip.core.fields import to_json
+from gossip.core.machine.context import CloseCode
+from gossip.core.machine.events import DialFailed, Fetched
 from tests.support.core.core_harness import Subject, closed, dials, kinds, pushed, sent
 from tests.support.core.frames import MOVED, WALL, endpoint, exchange, join, row
 from tests.support.core.member_table import (

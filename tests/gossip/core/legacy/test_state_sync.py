@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from gossip.core.effects import Fetch
-from gossip.core.events import LinkBlocked, LinkId, LinkWritable
 from gossip.core.legacy.state_sync import TURN
 from gossip.core.limits import Limits
+from gossip.core.machine.effects import Fetch
+from gossip.core.machine.events import LinkBlocked, LinkId, LinkWritable
 from tests.support.core.core_harness import BOOTSTRAP, ME, Subject, bootstrapped, pushed, sent
 from tests.support.core.frames import join, legacy_join, message
 from tests.support.core.legacy_state import STATE, alive, answer, fetches, keys, state

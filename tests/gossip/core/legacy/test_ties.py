@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from gossip.core.effects import Effect
+from gossip.core.machine.effects import Effect
 from gossip.core.replica.entries import Entry
 from tests.support.core.core_harness import Subject, pushed, sent, stored
 from tests.support.core.frames import WALL, pushed_in, sync

@@ -2,14 +2,14 @@
 
 import pytest
 
-from gossip.core.context import CloseCode
-from gossip.core.effects import Notice, NoticeKind
-from gossip.core.events import Fetched, RulesChanged
-from gossip.core.members import rejections
-from gossip.core.members.admission_rules import Admission, Rules
-from gossip.core.members.dial_failures import SAME_KEY
+from gossip.core.fields import to_json
+from gossip.core.machine.context import CloseCode
+from gossip.core.machine.effects import Notice, NoticeKind
+from gossip.core.machine.events import Fetched, RulesChanged
+from gossip.core.peering.dial_failures import SAME_KEY
 from gossip.core.replica.entries import Entry
-from gossip.core.wire.fields import to_json
+from gossip.core.trust import rejections
+from gossip.core.trust.admission_rules import Admission, Rules
 from tests.support.core.core_handshake import (
     ACCEPTOR,
     DIALER,

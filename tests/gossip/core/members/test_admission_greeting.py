@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.members.admission_rules import Admission
+from gossip.core.trust.admission_rules import Admission
 from tests.support.core.core_handshake import ACCEPTOR, URL, Meeting, node, rules
 from tests.support.core.core_harness import sent
 

@@ -7,16 +7,16 @@ tests sends its proof anyway, and then continues as if the node had admitted it.
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.context import CloseCode
-from gossip.core.effects import Effect, Notice, NoticeKind, Send
-from gossip.core.events import RulesChanged
-from gossip.core.members import admission_rules, rejections
-from gossip.core.members.admission_rules import Admission, Handshake, Rules
+from gossip.core.fields import to_json
+from gossip.core.machine.context import CloseCode
+from gossip.core.machine.effects import Effect, Notice, NoticeKind, Send
+from gossip.core.machine.events import RulesChanged
 from gossip.core.members.record import bound_id
+from gossip.core.trust import admission_rules, rejections
+from gossip.core.trust.admission_rules import Admission, Handshake, Rules
 from gossip.core.wire.ciphers import KeyPair
 from gossip.core.wire.decoding import decode
 from gossip.core.wire.encoding import framed
-from gossip.core.wire.fields import to_json
 from gossip.core.wire.messages import Challenge, Greeting, Proof
 from tests.support.core.core_handshake import KEY, LINK, OTHER_KEY, rules
 from tests.support.core.core_harness import ME, Subject, closed, kinds, notices, sent

@@ -3,11 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.context import CloseCode
-from gossip.core.effects import Notice
-from gossip.core.events import Started
-from gossip.core.members import rejections
-from gossip.core.members.admission_rules import Rules
+from gossip.core.machine.context import CloseCode
+from gossip.core.machine.effects import Notice
+from gossip.core.machine.events import Started
+from gossip.core.trust import rejections
+from gossip.core.trust.admission_rules import Rules
 from gossip.core.wire.encoding import encode_entry
 from tests.support.core.core_harness import Subject, closed, dials, kinds, sent
 from tests.support.core.frames import WALL, join, legacy_join, record, row

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from gossip.core.effects import Notice, NoticeKind
-from gossip.core.events import DialFailed
+from gossip.core.machine.effects import Notice, NoticeKind
+from gossip.core.machine.events import DialFailed
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
 from tests.support.core.core_harness import Subject, commits, dials, replies

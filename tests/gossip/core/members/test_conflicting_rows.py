@@ -5,9 +5,9 @@ from random import Random
 
 import pytest
 
+from gossip.core.fields import to_json
 from gossip.core.members.record import NodeKey
 from gossip.core.replica.entries import Entry
-from gossip.core.wire.fields import to_json
 from tests.support.core.core_harness import Subject
 from tests.support.core.core_pair import Pair
 from tests.support.core.frames import MOVED, WALL, exchange, key_of, record, row, wire

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.members.dial_failures import CLOSE_REASONS, explain_failure
+from gossip.core.peering.dial_failures import CLOSE_REASONS, explain_failure
 
 URL = "ws://peer.example:3001/ws"
 REJECTED = "server rejected WebSocket connection: HTTP"

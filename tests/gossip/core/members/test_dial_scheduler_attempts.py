@@ -1,6 +1,6 @@
 """Tests for a node's attempts to reconnect to a member."""
 
-from gossip.core.effects import Dial
+from gossip.core.machine.effects import Dial
 from tests.support.core.core_harness import dials
 from tests.support.core.failure_detection import probing
 from tests.support.core.frames import endpoint, join

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.events import LinkBlocked, LinkId, LinkWritable
-from gossip.core.members.failure_detector import PERIOD_TIMER
+from gossip.core.machine.events import LinkBlocked, LinkId, LinkWritable
+from gossip.core.peering.failure_detector import PERIOD_TIMER
 from tests.support.core.core_harness import Subject, kinds, pushed, sent
 from tests.support.core.failure_detection import probing, spoken
 from tests.support.core.frames import endpoint, entry, exchange, record, row, sync

@@ -6,12 +6,12 @@ from copy import copy
 import msgspec
 import pytest
 
-from gossip.core.context import CloseCode
-from gossip.core.effects import Send
-from gossip.core.events import LinkId, LinkOpened, RulesChanged
-from gossip.core.members import rejections
-from gossip.core.members.admission_rules import DIALER as AS_DIALER
-from gossip.core.members.admission_rules import Admission, Handshake, Rules
+from gossip.core.machine.context import CloseCode
+from gossip.core.machine.effects import Send
+from gossip.core.machine.events import LinkId, LinkOpened, RulesChanged
+from gossip.core.trust import rejections
+from gossip.core.trust.admission_rules import DIALER as AS_DIALER
+from gossip.core.trust.admission_rules import Admission, Handshake, Rules
 from gossip.core.wire.ciphers import TAG_SIZE, KeyPair
 from gossip.core.wire.decoding import decode
 from gossip.core.wire.encoding import framed

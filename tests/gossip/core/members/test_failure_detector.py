@@ -2,10 +2,10 @@
 
 import pytest
 
-from gossip.core.context import CloseCode
-from gossip.core.effects import NoticeKind
-from gossip.core.events import LinkBlocked, LinkId, LinksWanted
-from gossip.core.members.failure_detector import PERIOD_TIMER
+from gossip.core.machine.context import CloseCode
+from gossip.core.machine.effects import NoticeKind
+from gossip.core.machine.events import LinkBlocked, LinkId, LinksWanted
+from gossip.core.peering.failure_detector import PERIOD_TIMER
 from tests.support.core.core_harness import Subject, dials, kinds, notices, sent
 from tests.support.core.failure_detection import (
     OTHERS,

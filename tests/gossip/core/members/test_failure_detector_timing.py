@@ -1,6 +1,6 @@
 """Tests for when probes begin and end."""
 
-from gossip.core.members.failure_detector import ProbeSchedule
+from gossip.core.peering.failure_detector import ProbeSchedule
 from tests.support.core.core_harness import kinds, sent
 from tests.support.core.failure_detection import idle, probing, spoken
 from tests.support.core.frames import exchange

@@ -2,9 +2,9 @@
 
 import pytest
 
-from gossip.core.context import CloseCode
-from gossip.core.effects import Notice
-from gossip.core.members.admission_rules import Admission
+from gossip.core.machine.context import CloseCode
+from gossip.core.machine.effects import Notice
+from gossip.core.trust.admission_rules import Admission
 from tests.support.core.core_handshake import (
     ACCEPTOR,
     DIALER,

@@ -2,8 +2,8 @@
 
 import pytest
 
-from gossip.core.effects import NoticeKind
-from gossip.core.events import FrameReceived, LinkId
+from gossip.core.machine.effects import NoticeKind
+from gossip.core.machine.events import FrameReceived, LinkId
 from tests.support.core.core_harness import (
     BOOTSTRAP,
     ME,

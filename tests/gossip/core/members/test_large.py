@@ -7,13 +7,13 @@ from math import inf
 
 import pytest
 
-from gossip.core.context import CloseCode
-from gossip.core.events import DialFailed, Started, TimerFired
 from gossip.core.limits import Limits
-from gossip.core.members.failure_detector import MAX_HELPERS
-from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
-from gossip.core.members.sizes import CROWDED_DEGREE
+from gossip.core.machine.context import CloseCode
+from gossip.core.machine.events import DialFailed, Started, TimerFired
+from gossip.core.peering.failure_detector import MAX_HELPERS
+from gossip.core.peering.overlay import SLACK, SPARSE_DEGREE
 from gossip.core.replica.sync_status import NEW
+from gossip.core.roster.sizes import CROWDED_DEGREE
 from tests.support.core.core_harness import BOOTSTRAP, Subject, closed, dials, pushed, pushes, sent
 from tests.support.core.frames import WALL, endpoint, join, record, row
 from tests.support.core.member_table import (

@@ -2,9 +2,9 @@
 
 import pytest
 
-from gossip.core.effects import NoticeKind
-from gossip.core.events import ForgetRequested
 from gossip.core.limits import Limits
+from gossip.core.machine.effects import NoticeKind
+from gossip.core.machine.events import ForgetRequested
 from tests.support.core.core_harness import dials, forgotten, notices
 from tests.support.core.frames import WALL, record, row
 from tests.support.core.member_table import (

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.effects import Effect, StorePeer
-from gossip.core.events import DialFailed, Started
+from gossip.core.machine.effects import Effect, StorePeer
+from gossip.core.machine.events import DialFailed, Started
 from gossip.core.members.record import PeerRecord
-from gossip.core.members.timeouts import MIN_SEARCH_TIME
 from gossip.core.replica.entries import Entry
+from gossip.core.verdicts.timeouts import MIN_SEARCH_TIME
 from gossip.core.wire.encoding import encode_entry
 from tests.support.core.core_handshake import rules
 from tests.support.core.core_harness import BOOTSTRAP, Subject, dials, forgotten

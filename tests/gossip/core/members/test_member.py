@@ -4,12 +4,12 @@ from typing import Any
 
 import pytest
 
-from gossip.core.effects import NoticeKind, StorePeer
-from gossip.core.events import DialFailed, Started
 from gossip.core.limits import Limits
-from gossip.core.members.member import read_row, record_of
+from gossip.core.machine.effects import NoticeKind, StorePeer
+from gossip.core.machine.events import DialFailed, Started
 from gossip.core.members.record import SIGNATURE_LENGTH, unseal
 from gossip.core.replica.entries import Entry
+from gossip.core.roster.member import read_row, record_of
 from tests.support.core.core_harness import Subject, dials, forgotten, notices
 from tests.support.core.frames import WALL, endpoint, exchange, heartbeat, record, row
 from tests.support.core.member_table import (

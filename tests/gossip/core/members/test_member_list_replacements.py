@@ -2,8 +2,8 @@
 
 import pytest
 
-from gossip.core.events import DialFailed
 from gossip.core.health import Mark
+from gossip.core.machine.events import DialFailed
 from tests.support.core.frames import endpoint
 from tests.support.core.member_table import deliver_rows, listening, suspicion
 

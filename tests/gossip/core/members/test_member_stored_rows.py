@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.members.member import read_stored
+from gossip.core.roster.member import read_stored
 from tests.support.core.frames import WALL, record
 
 

@@ -1,7 +1,7 @@
 """How the member table reacts when a member's record or connection changes."""
 
-from gossip.core.effects import NoticeKind, StorePeer
-from gossip.core.events import DialFailed
+from gossip.core.machine.effects import NoticeKind, StorePeer
+from gossip.core.machine.events import DialFailed
 from tests.support.core.core_harness import dials, notices, remembered
 from tests.support.core.failure_detection import spoken
 from tests.support.core.frames import MOVED, WALL, endpoint, join, record, row

@@ -1,6 +1,6 @@
 """`GOSSIP_SUSPICION_TIMEOUT` delays only the suspicion of members that are still active."""
 
-from gossip.core.events import DialFailed
+from gossip.core.machine.events import DialFailed
 from tests.support.core.core_harness import dials
 from tests.support.core.frames import endpoint
 from tests.support.core.member_table import death, deliver_rows, listening

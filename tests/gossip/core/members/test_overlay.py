@@ -1,9 +1,9 @@
 """A node in a partial mesh gradually exchanges its connections for random new ones."""
 
-from gossip.core.context import CloseCode
 from gossip.core.limits import Limits
-from gossip.core.members.overlay import SHUFFLE_INTERVAL
-from gossip.core.members.sizes import SPARSE_DEGREE
+from gossip.core.machine.context import CloseCode
+from gossip.core.peering.overlay import SHUFFLE_INTERVAL
+from gossip.core.roster.sizes import SPARSE_DEGREE
 from tests.support.core.core_harness import closed, dials
 from tests.support.core.frames import record, row
 from tests.support.core.member_table import deliver_rows, linked

@@ -5,10 +5,10 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.context import CloseCode
-from gossip.core.effects import Effect, NoticeKind
-from gossip.core.events import DialFailed
 from gossip.core.health import by_kind
+from gossip.core.machine.context import CloseCode
+from gossip.core.machine.effects import Effect, NoticeKind
+from gossip.core.machine.events import DialFailed
 from gossip.core.replica.entries import Entry
 from tests.support.core.core_harness import Subject, dials, kinds, notices, sent
 from tests.support.core.failure_detection import OTHERS, helped, helpers, idle, probing, spoken

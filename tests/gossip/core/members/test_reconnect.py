@@ -5,13 +5,13 @@ from typing import Any
 
 import pytest
 
-from gossip.core.context import CloseCode
-from gossip.core.effects import Effect, Notice, NoticeKind, StorePeer
-from gossip.core.events import DialFailed, Started
 from gossip.core.limits import Limits
-from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
-from gossip.core.members.sizes import PACED_FROM
+from gossip.core.machine.context import CloseCode
+from gossip.core.machine.effects import Effect, Notice, NoticeKind, StorePeer
+from gossip.core.machine.events import DialFailed, Started
+from gossip.core.peering.overlay import SLACK, SPARSE_DEGREE
 from gossip.core.replica.sync_status import NEW
+from gossip.core.roster.sizes import PACED_FROM
 from tests.support.core import frames
 from tests.support.core.core_harness import (
     BOOTSTRAP,

@@ -5,13 +5,13 @@ from base64 import b64encode
 import msgspec
 import pytest
 
-from gossip.core.effects import NoticeKind
-from gossip.core.events import RulesChanged
+from gossip.core.fields import to_json
 from gossip.core.limits import Limits
-from gossip.core.members.admission_rules import Admission
+from gossip.core.machine.effects import NoticeKind
+from gossip.core.machine.events import RulesChanged
 from gossip.core.members.record import NodeKey, PeerRecord, bound_id
 from gossip.core.replica.entries import Entry
-from gossip.core.wire.fields import to_json
+from gossip.core.trust.admission_rules import Admission
 from tests.support.core import core_handshake
 from tests.support.core.core_harness import Subject, closed, notices, sent
 from tests.support.core.frames import MOVED, WALL, join, key_of, record, row, rows, wire

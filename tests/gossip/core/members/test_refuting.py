@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from gossip.core.effects import Effect, NoticeKind
-from gossip.core.events import Started, StopRequested
+from gossip.core.machine.effects import Effect, NoticeKind
+from gossip.core.machine.events import Started, StopRequested
 from gossip.core.members.record import SIGNATURE_LENGTH, NodeKey
 from gossip.core.replica.entries import Entry
 from tests.support.core.core_harness import ME, Subject, closed, notices

@@ -1,6 +1,6 @@
 """The warning about another member that announces this node's public URL."""
 
-from gossip.core.effects import NoticeKind
+from gossip.core.machine.effects import NoticeKind
 from tests.support.core.core_harness import notices
 from tests.support.core.frames import record, row
 from tests.support.core.member_table import deliver_rows, listening, quiet, suspicion

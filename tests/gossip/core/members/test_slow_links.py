@@ -2,10 +2,10 @@
 
 import pytest
 
-from gossip.core.context import CloseCode
-from gossip.core.effects import Effect
-from gossip.core.events import LinkBlocked, LinkId
-from gossip.core.wire.fields import to_json
+from gossip.core.fields import to_json
+from gossip.core.machine.context import CloseCode
+from gossip.core.machine.effects import Effect
+from gossip.core.machine.events import LinkBlocked, LinkId
 from tests.support.core.core_harness import Subject, closed, dials, kinds, sent
 from tests.support.core.failure_detection import spoken
 from tests.support.core.frames import entry, exchange, root, sync

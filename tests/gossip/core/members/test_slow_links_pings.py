@@ -2,8 +2,8 @@
 
 import pytest
 
-from gossip.core.members.sizes import PACED_FROM
-from gossip.core.wire.fields import to_json
+from gossip.core.fields import to_json
+from gossip.core.roster.sizes import PACED_FROM
 from tests.support.core.core_harness import kinds
 from tests.support.core.failure_detection import idle
 from tests.support.core.frames import exchange, row

@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.context import LATE_FOR, MAX_TIMEOUT_FACTOR, CloseCode
-from gossip.core.effects import Effect
-from gossip.core.events import DialFailed, LinkBlocked, LinkId
+from gossip.core.machine.context import LATE_FOR, MAX_TIMEOUT_FACTOR, CloseCode
+from gossip.core.machine.effects import Effect
+from gossip.core.machine.events import DialFailed, LinkBlocked, LinkId
 from tests.support.core.core_harness import Subject, closed, dials, hops, sent
 from tests.support.core.failure_detection import OTHERS, helped, probing, spoken
 from tests.support.core.frames import endpoint, exchange, row

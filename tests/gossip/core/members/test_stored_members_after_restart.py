@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.effects import Effect, ForgetPeer, StorePeer
-from gossip.core.events import DialFailed, ForgetRequested, Started
+from gossip.core.machine.effects import Effect, ForgetPeer, StorePeer
+from gossip.core.machine.events import DialFailed, ForgetRequested, Started
 from gossip.core.members.record import PeerRecord
 from gossip.core.wire.encoding import encode_entry
 from gossip.core.wire.messages import MAX_MISSING_IDS

@@ -5,14 +5,14 @@ from typing import Any
 
 import pytest
 
-from gossip.core.effects import Effect, Notice, NoticeKind
 from gossip.core.errors import ConfigurationError, EntryFault, WriteRefused
-from gossip.core.events import RulesChanged, StopRequested, TagRequested
-from gossip.core.members.admission_rules import ClusterKey, Rules
+from gossip.core.fields import to_json
+from gossip.core.machine.effects import Effect, Notice, NoticeKind
+from gossip.core.machine.events import RulesChanged, StopRequested, TagRequested
 from gossip.core.members.record import unseal
-from gossip.core.members.tags import MAX_JSON_BYTES, checked_name
 from gossip.core.replica.entries import Entry
-from gossip.core.wire.fields import to_json
+from gossip.core.roster.tags import MAX_JSON_BYTES, checked_name
+from gossip.core.trust.admission_rules import ClusterKey, Rules
 from tests.support.core.core_harness import ME, Subject, sent
 from tests.support.core.core_pair import Pair
 from tests.support.core.frames import record, row

@@ -3,7 +3,7 @@
 import pytest
 
 from gossip.core.errors import EntryFault
-from gossip.core.members.tags import checked_value
+from gossip.core.roster.tags import checked_value
 
 
 @pytest.mark.parametrize(

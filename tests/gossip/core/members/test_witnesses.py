@@ -5,8 +5,8 @@ The contact peer (`witness`) is a node that the member advertises as being in co
 
 import pytest
 
-from gossip.core.effects import NoticeKind
-from gossip.core.events import DialFailed
+from gossip.core.machine.effects import NoticeKind
+from gossip.core.machine.events import DialFailed
 from tests.support.core.core_harness import Subject, notices
 from tests.support.core.frames import endpoint, record, row
 from tests.support.core.member_table import (

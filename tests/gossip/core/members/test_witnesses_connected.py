@@ -1,6 +1,6 @@
 """Tests for the contact peer (`witness`) of a connected node that is behind NAT."""
 
-from gossip.core.context import CloseCode
+from gossip.core.machine.context import CloseCode
 from tests.support.core.frames import row
 from tests.support.core.member_table import deliver_rows, listening, pushed_rows, quiet, suspicion
 

@@ -8,9 +8,20 @@ from random import Random
 from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
 from typing import Any
 
-from gossip.core.due_queue import _MAX_STALE_ITEMS, DueQueue
-from gossip.core.effects import CloseLink, Commit, Dial, Effect, Fetch, Notice, Send, StoreEntry
-from gossip.core.events import (
+from gossip.core.helpers.due_queue import _MAX_STALE_ITEMS, DueQueue
+from gossip.core.legacy.state_sync import OWN_RECORD
+from gossip.core.limits import Limits
+from gossip.core.machine.effects import (
+    CloseLink,
+    Commit,
+    Dial,
+    Effect,
+    Fetch,
+    Notice,
+    Send,
+    StoreEntry,
+)
+from gossip.core.machine.events import (
     Copies,
     DialFailed,
     Fetched,
@@ -20,14 +31,12 @@ from gossip.core.events import (
     LinkOpened,
     LinkWritable,
 )
-from gossip.core.legacy.state_sync import OWN_RECORD
-from gossip.core.limits import Limits
+from gossip.core.members.addresses import api_url, gossip_url
 from gossip.core.node import Node
-from gossip.core.replica.anti_entropy import _Pull
 from gossip.core.replica.digests import CELLS, PARTS
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
-from gossip.core.wire.addresses import api_url, gossip_url
+from gossip.core.spread.anti_entropy import _Pull
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
 from tests.gossip.core.property.mutating import KEYS, PEERS, Mutator

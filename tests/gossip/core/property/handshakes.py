@@ -7,8 +7,8 @@ from random import Random
 
 import msgspec
 
-from gossip.core.effects import Effect, Send
-from gossip.core.members.admission_rules import Admission
+from gossip.core.machine.effects import Effect, Send
+from gossip.core.trust.admission_rules import Admission
 from tests.gossip.core.property.mutating import Mutator
 from tests.support.core.core_handshake import (
     ACCEPTOR,

@@ -2,9 +2,9 @@
 
 import pytest
 
+from gossip.core.fields import pack
 from gossip.core.replica.digests import PARTS, Root
 from gossip.core.wire.encoding import framed
-from gossip.core.wire.fields import pack
 from gossip.core.wire.messages import Cells
 from tests.gossip.core.property.attack import Attack
 from tests.gossip.core.property.handshakes import attack_first_joins, attack_handshakes

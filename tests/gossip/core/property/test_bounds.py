@@ -4,10 +4,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossip.core.events import LinkId
 from gossip.core.limits import Limits
-from gossip.core.replica.broadcast import BroadcastQueue
+from gossip.core.machine.events import LinkId
 from gossip.core.replica.entries import Entry
+from gossip.core.spread.broadcast import BroadcastQueue
 from gossip.core.wire.encoding import encode_entry
 from tests.gossip.core.property.strategies import entries
 

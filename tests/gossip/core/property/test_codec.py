@@ -9,15 +9,15 @@ from hypothesis import strategies as st
 from msgspec import Raw
 
 from gossip.core.errors import EntryFault, FrameFault
+from gossip.core.fields import WIDTH, to_json
 from gossip.core.limits import Limits
-from gossip.core.members.member import Verdict, read_row
 from gossip.core.members.record import NATIVE, NodeKey, PeerRecord
 from gossip.core.replica.canonical_json import normalise
 from gossip.core.replica.digests import MODULUS, PARTS, Root
 from gossip.core.replica.entries import MAX_VERSION, Entry
+from gossip.core.roster.member import Verdict, read_row
 from gossip.core.wire.decoding import decode, decode_entry
 from gossip.core.wire.encoding import Encoder, encode_entry, framed
-from gossip.core.wire.fields import WIDTH, to_json
 from gossip.core.wire.messages import (
     Ack,
     Body,

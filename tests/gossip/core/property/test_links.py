@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossip.core.events import Instant, LinkId
-from gossip.core.links import Links
+from gossip.core.machine.events import Instant, LinkId
+from gossip.core.machine.links import Links
 
 pytestmark = pytest.mark.slow
 

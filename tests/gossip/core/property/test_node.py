@@ -18,8 +18,15 @@ from hypothesis.stateful import (
     rule,
 )
 
-from gossip.core.effects import Effect
-from gossip.core.events import CommitFailed, Committed, LinkBlocked, LinkId, LinkWritable, RequestId
+from gossip.core.machine.effects import Effect
+from gossip.core.machine.events import (
+    CommitFailed,
+    Committed,
+    LinkBlocked,
+    LinkId,
+    LinkWritable,
+    RequestId,
+)
 from gossip.core.replica.digests import MODULUS, Root
 from gossip.core.replica.entries import MAX_VERSION, MAX_VERSION_LEAD, Entry
 from tests.gossip.core.property.strategies import received, small_values

@@ -11,8 +11,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from gossip.core.effects import Effect, ScheduleResume, Send
-from gossip.core.events import (
+from gossip.core.limits import Limits
+from gossip.core.machine.effects import Effect, ScheduleResume, Send
+from gossip.core.machine.events import (
     FrameReceived,
     LinkBlocked,
     LinkId,
@@ -22,7 +23,6 @@ from gossip.core.events import (
     Resumed,
     TimerFired,
 )
-from gossip.core.limits import Limits
 from gossip.core.replica import state
 from gossip.core.replica.digests import PARTS
 from gossip.core.replica.entries import Entry

@@ -1,7 +1,7 @@
 """Commits batches on a node's core, and lists the changes that watchers receive."""
 
-from gossip.core.effects import Effect, NotifyWatchers
-from gossip.core.events import KeyWrite
+from gossip.core.machine.effects import Effect, NotifyWatchers
+from gossip.core.machine.events import KeyWrite
 from gossip.core.replica.entries import Entry
 from tests.support.core.core_harness import Subject
 

@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from typing import Any
 
-from gossip.core.effects import Commit, Effect, Reply
-from gossip.core.events import Copies, KeyWrite, RequestId
+from gossip.core.machine.effects import Commit, Effect, Reply
+from gossip.core.machine.events import Copies, KeyWrite, RequestId
 from gossip.core.replica.entries import Entry
 from tests.support.core.core_harness import Subject, replies, sent
 from tests.support.core.frames import Frame, exchange

@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from gossip.core.effects import ScheduleResume
-from gossip.core.events import FrameReceived, LinkBlocked, LinkId, LinkWritable
+from gossip.core.fields import RANGE, to_json, unpack
 from gossip.core.limits import Limits
+from gossip.core.machine.effects import ScheduleResume
+from gossip.core.machine.events import FrameReceived, LinkBlocked, LinkId, LinkWritable
 from gossip.core.replica.digests import CELLS, PARTS, element_of
 from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
-from gossip.core.wire.fields import RANGE, to_json, unpack
 from gossip.core.wire.messages import MAX_HELD_IDS
 from tests.support.core.core_harness import Subject, kinds, pushed, sent, stored
 from tests.support.core.core_pair import LINK, Pair

@@ -1,7 +1,7 @@
 """Tests for the frames that a node sends at the end of a pull."""
 
 from gossip.core.limits import Limits
-from gossip.core.replica import anti_entropy
+from gossip.core.spread import anti_entropy
 from tests.support.core.core_pair import LINK, Pair
 from tests.support.core.frames import entry, exchange, root
 

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.events import KeyWrite
 from gossip.core.limits import Limits
+from gossip.core.machine.events import KeyWrite
 from gossip.core.replica.conditions import Absent, AtVersion
 from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
 from tests.gossip.core.replica.batch_writes import shown, written

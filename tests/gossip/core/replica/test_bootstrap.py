@@ -1,9 +1,9 @@
 """Tests of how a new node decides to start a cluster."""
 
-from gossip.core.events import Started
+from gossip.core.machine.events import Started
 from gossip.core.members.record import unseal
-from gossip.core.replica.bootstrap import MAX_SEARCH_TIME, SEARCH_TIME, STEP
 from gossip.core.replica.sync_status import NEW
+from gossip.core.replication.bootstrap import MAX_SEARCH_TIME, SEARCH_TIME, STEP
 from tests.support.core.core_harness import Subject, dials
 from tests.support.core.frames import WALL, endpoint, record, row
 from tests.support.core.member_table import deliver_rows, linked, own_row

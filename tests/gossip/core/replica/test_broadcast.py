@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from gossip.core.events import LinkId
 from gossip.core.limits import Limits
-from gossip.core.replica.broadcast import BroadcastQueue, PushBatch
+from gossip.core.machine.events import LinkId
+from gossip.core.spread.broadcast import BroadcastQueue, PushBatch
 from gossip.core.wire.encoding import encode_entry
 from tests.support.core.frames import entry
 

@@ -1,7 +1,7 @@
 """Tests of which rejected entries are logged."""
 
-from gossip.core.effects import NoticeKind
 from gossip.core.limits import Limits
+from gossip.core.machine.effects import NoticeKind
 from tests.support.core.core_harness import notices
 from tests.support.core.frames import entry, row
 from tests.support.core.member_table import deliver_rows, listening

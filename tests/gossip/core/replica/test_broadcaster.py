@@ -2,9 +2,9 @@
 
 import pytest
 
-from gossip.core.events import FrameReceived, LinkBlocked, LinkId
+from gossip.core.fields import to_json
 from gossip.core.limits import Limits
-from gossip.core.wire.fields import to_json
+from gossip.core.machine.events import FrameReceived, LinkBlocked, LinkId
 from tests.support.core.core_harness import Subject, hops, mesh, pushed, stored
 from tests.support.core.frames import entry, exchange, row, sync
 from tests.support.core.member_table import deliver_rows, pushed_rows

@@ -3,8 +3,8 @@
 import pytest
 
 from gossip.core.limits import Limits
-from gossip.core.replica import anti_entropy
 from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
+from gossip.core.spread import anti_entropy
 from tests.support.core.core_harness import Subject, kinds, sent, stored
 from tests.support.core.core_pair import LINK, Pair
 from tests.support.core.frames import WALL, Frame, exchange, root

@@ -3,12 +3,12 @@
 These cases involve legacy nodes or a load balancer.
 """
 
-from gossip.core.effects import Effect, StoreSyncStatus
-from gossip.core.events import DialFailed, Started, SyncStatusStored
-from gossip.core.replica.bootstrap import SEARCH_TIME
-from gossip.core.replica.catch_up import CATCH_UP_TIMEOUT
+from gossip.core.machine.effects import Effect, StoreSyncStatus
+from gossip.core.machine.events import DialFailed, Started, SyncStatusStored
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.sync_status import NEW
+from gossip.core.replication.bootstrap import SEARCH_TIME
+from gossip.core.replication.catch_up import CATCH_UP_TIMEOUT
 from tests.support.core.core_harness import BOOTSTRAP, Subject, commits, dials, replies
 from tests.support.core.frames import WALL, exchange, join, root
 from tests.support.core.legacy_state import STATE, alive, answer, counting, fetches, keys, state

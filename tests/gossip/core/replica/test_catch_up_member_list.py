@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.events import KeyWrite, Started
+from gossip.core.machine.events import KeyWrite, Started
 from gossip.core.replica.sync_status import NEW, SyncStatus
 from tests.support.core.core_harness import BOOTSTRAP, Subject, commits, replies
 from tests.support.core.frames import WALL, join, record, root, row

@@ -5,8 +5,9 @@ from typing import Any
 
 import pytest
 
-from gossip.core.effects import Effect, Reply
-from gossip.core.events import (
+from gossip.core.limits import Limits
+from gossip.core.machine.effects import Effect, Reply
+from gossip.core.machine.events import (
     Copies,
     KeyWrite,
     LinkBlocked,
@@ -15,11 +16,10 @@ from gossip.core.events import (
     Started,
     StopRequested,
 )
-from gossip.core.limits import Limits
-from gossip.core.members.member import Verdict
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW
+from gossip.core.roster.member import Verdict
 from tests.gossip.core.replica.confirmed_writes import (
     answer,
     ask,

@@ -4,9 +4,9 @@ import tracemalloc
 
 import pytest
 
-from gossip.core.effects import Effect, NotifyWatchers, StoreEntry
-from gossip.core.events import Started
 from gossip.core.limits import Limits
+from gossip.core.machine.effects import Effect, NotifyWatchers, StoreEntry
+from gossip.core.machine.events import Started
 from gossip.core.replica.conditions import Absent, OneOf, Present
 from gossip.core.replica.entries import MAX_VERSION, Entry
 from tests.support.core.core_harness import ME, Subject, commits, pushed, replies, stored

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.effects import NotifyWatchers
+from gossip.core.machine.effects import NotifyWatchers
 from tests.support.core.core_harness import Subject
 
 

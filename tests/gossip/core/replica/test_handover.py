@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
-from gossip.core.effects import Effect, HandedOver, NoticeKind, StoreSyncStatus
-from gossip.core.events import HandOverRequested, Started, SyncStatusStored
+from gossip.core.machine.effects import Effect, HandedOver, NoticeKind, StoreSyncStatus
+from gossip.core.machine.events import HandOverRequested, Started, SyncStatusStored
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.handover import HANDOVER_TIMEOUT
 from gossip.core.replica.sync_status import NEW
+from gossip.core.replication.handover import HANDOVER_TIMEOUT
 from tests.support.core.core_harness import BOOTSTRAP, Subject, kinds, notices, sent
 from tests.support.core.core_pair import LINK, Pair
 from tests.support.core.frames import WALL, Frame, entry, exchange, record, root, row, rows, sync

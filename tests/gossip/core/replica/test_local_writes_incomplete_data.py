@@ -2,10 +2,10 @@
 
 import pytest
 
-from gossip.core.events import KeyWrite, Started
+from gossip.core.fields import to_json
+from gossip.core.machine.events import KeyWrite, Started
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.sync_status import NEW
-from gossip.core.wire.fields import to_json
 from tests.support.core.core_harness import Subject, bootstrapped, commits, mesh, replies
 from tests.support.core.frames import WALL, entry, sync
 

@@ -3,11 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.effects import Reply
-from gossip.core.events import FrameReceived, LinkId
-from gossip.core.members.admission_rules import Admission
+from gossip.core.fields import to_json
+from gossip.core.machine.effects import Reply
+from gossip.core.machine.events import FrameReceived, LinkId
 from gossip.core.replica.entries import SIGNATURE_LENGTH, Entry
-from gossip.core.wire.fields import to_json
+from gossip.core.trust.admission_rules import Admission
 from tests.gossip.core.replica.owned_keys import KEY, write
 from tests.support.core.core_handshake import DIALER, LINK, Meeting, rules
 from tests.support.core.core_harness import Subject, mesh, stored

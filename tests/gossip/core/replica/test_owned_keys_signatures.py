@@ -3,7 +3,7 @@
 import pytest
 
 from gossip.core.members.record import bound_id
-from gossip.core.replica.owned_keys import is_forged
+from gossip.core.replication.owned_keys import is_forged
 from tests.support.core.frames import WALL, entry, key_of
 
 KEY = f"@{bound_id(bytes.fromhex(key_of('owner').public))}/k"

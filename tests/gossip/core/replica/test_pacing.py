@@ -2,9 +2,9 @@
 
 import pytest
 
-from gossip.core.effects import Effect
-from gossip.core.events import LinkId, LinkWritable
 from gossip.core.limits import Limits
+from gossip.core.machine.effects import Effect
+from gossip.core.machine.events import LinkId, LinkWritable
 from tests.support.core.core_harness import Subject, pushed, pushes
 from tests.support.core.member_table import linked
 

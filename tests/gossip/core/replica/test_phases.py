@@ -4,14 +4,14 @@ from math import inf
 
 import pytest
 
-from gossip.core.context import CloseCode
-from gossip.core.effects import Effect, Notice, NoticeKind, StoreSyncStatus
-from gossip.core.events import DialFailed, Started, StopRequested, SyncStatusStored
-from gossip.core.replica.bootstrap import MAX_SEARCH_TIME, SEARCH_TIME
-from gossip.core.replica.catch_up import CATCH_UP_TIMEOUT, COMPARE_TIMEOUT
+from gossip.core.machine.context import CloseCode
+from gossip.core.machine.effects import Effect, Notice, NoticeKind, StoreSyncStatus
+from gossip.core.machine.events import DialFailed, Started, StopRequested, SyncStatusStored
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
 from gossip.core.replica.sync_status import NEW, SyncStatus
+from gossip.core.replication.bootstrap import MAX_SEARCH_TIME, SEARCH_TIME
+from gossip.core.replication.catch_up import CATCH_UP_TIMEOUT, COMPARE_TIMEOUT
 from tests.support.core.core_harness import BOOTSTRAP, Subject, dials, kinds, sent
 from tests.support.core.frames import (
     WALL,

@@ -4,13 +4,13 @@ from random import Random
 
 import pytest
 
-from gossip.core.context import Context
 from gossip.core.errors import WriteRefused
-from gossip.core.events import Instant
 from gossip.core.health import by_kind
+from gossip.core.machine.context import Context
+from gossip.core.machine.events import Instant
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.quota import Quota
 from gossip.core.replica.state import StateMap
+from gossip.core.replication.quota import Quota
 from tests.support.core.core_harness import config
 
 ENTRY = Entry("key", 1, b"1")

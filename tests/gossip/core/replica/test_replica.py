@@ -2,11 +2,11 @@
 
 import pytest
 
-from gossip.core.events import LinkBlocked, LinkId, LinkWritable, Started
 from gossip.core.limits import Limits
-from gossip.core.replica.broadcast import PAGE
+from gossip.core.machine.events import LinkBlocked, LinkId, LinkWritable, Started
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
+from gossip.core.spread.broadcast import PAGE
 from tests.support.core.core_harness import (
     Subject,
     closed,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossip.core.events import Started
+from gossip.core.machine.events import Started
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from tests.support.core.core_harness import Subject, commits, stored

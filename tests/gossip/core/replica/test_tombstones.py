@@ -4,7 +4,8 @@ from collections.abc import Iterable
 
 import pytest
 
-from gossip.core.effects import (
+from gossip.core.limits import Limits
+from gossip.core.machine.effects import (
     Effect,
     ForgetEntry,
     Notice,
@@ -12,11 +13,10 @@ from gossip.core.effects import (
     ScheduleResume,
     StoreSyncStatus,
 )
-from gossip.core.events import Resumed, Started, StopRequested, TimerFired
-from gossip.core.limits import Limits
-from gossip.core.members.admission_rules import Admission
+from gossip.core.machine.events import Resumed, Started, StopRequested, TimerFired
 from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
 from gossip.core.replica.sync_status import NEW, SyncStatus
+from gossip.core.trust.admission_rules import Admission
 from tests.support.core.core_handshake import KEY, rules
 from tests.support.core.core_harness import BOOTSTRAP, Subject, commits, pushed, sent, stored
 from tests.support.core.frames import WALL, exchange, root, sync
@@ -340,7 +340,9 @@ def test_value_signed_by_key_owner_is_accepted_despite_discarded_unsigned_tombst
     subject.hold(Entry(key, WALL - 2 * DAY, None))
     subject.wait(2.0)
     # Pretend that every value has a valid signature from its owner, and that no tombstone does.
-    monkeypatch.setattr("gossip.core.replica.owned_keys._is_signed_by", lambda _, it, __: it.raw)
+    monkeypatch.setattr(
+        "gossip.core.replication.owned_keys._is_signed_by", lambda _, it, __: it.raw
+    )
     assert commits(subject.begin_batch(Entry(key, 1, b"1"))[1])
 
 

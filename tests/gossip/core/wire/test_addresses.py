@@ -3,7 +3,7 @@
 import pytest
 
 from gossip.core.limits import Limits
-from gossip.core.wire.addresses import (
+from gossip.core.members.addresses import (
     api_url,
     forbidden,
     gossip_url,

@@ -5,7 +5,7 @@ from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-from gossip.core.members.admission_rules import Handshake
+from gossip.core.trust.admission_rules import Handshake
 from gossip.core.wire.ciphers import Cipher, KeyPair
 from gossip.core.wire.messages import Greeting
 from tests.support.core.core_handshake import KEY, OTHER_KEY

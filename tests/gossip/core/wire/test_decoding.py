@@ -5,12 +5,12 @@ import pytest
 from msgspec import Raw
 
 from gossip.core.errors import EnvelopeFault, FrameFault
+from gossip.core.fields import pack
 from gossip.core.limits import Limits
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.digests import Root
 from gossip.core.wire.decoding import decode, decode_entry
 from gossip.core.wire.encoding import encode_entry
-from gossip.core.wire.fields import pack
 from gossip.core.wire.messages import (
     Body,
     Entries,

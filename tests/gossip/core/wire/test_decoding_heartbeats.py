@@ -2,9 +2,9 @@
 
 import pytest
 
+from gossip.core.fields import to_json
 from gossip.core.limits import Limits
 from gossip.core.wire.decoding import decode
-from gossip.core.wire.fields import to_json
 from tests.support.core.frames import heartbeat
 
 

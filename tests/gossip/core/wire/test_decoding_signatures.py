@@ -2,10 +2,10 @@
 
 import pytest
 
+from gossip.core.fields import to_json
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import SIGNATURE_LENGTH
 from gossip.core.wire.decoding import decode_entry
-from gossip.core.wire.fields import to_json
 
 
 def decoded(signature):

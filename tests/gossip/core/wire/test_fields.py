@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossip.core.wire.fields import pack, unpack
+from gossip.core.fields import pack, unpack
 
 
 @given(st.lists(st.integers(0, 2**64 - 1)))

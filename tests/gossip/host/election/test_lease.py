@@ -10,9 +10,9 @@ import pytest
 from redis.asyncio import Redis
 
 from gossip.core.errors import ConfigurationError
-from gossip.host.election.grace import Grace
-from gossip.host.election.lease import Lease, is_free, worker_address
 from gossip.host.redis.client import RedisUnavailable
+from gossip.host.redis.grace import Grace
+from gossip.host.redis.lease import Lease, is_free, worker_address
 from tests.gossipnode.client.virtual import Clock
 from tests.support.servers.redis_server import Valkey
 

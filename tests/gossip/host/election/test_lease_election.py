@@ -17,10 +17,10 @@ from gossip.conf import NodeSettings, load
 from gossip.core.errors import Unavailable
 from gossip.host.connect import connect
 from gossip.host.election import lease_election
-from gossip.host.election.lease import Lease, worker_address
 from gossip.host.election.lease_election import LeaseElection
 from gossip.host.redis.backends import open_layer
 from gossip.host.redis.client import open_redis
+from gossip.host.redis.lease import Lease, worker_address
 from gossip.rpc.client import RpcClient
 from gossip.rpc.protocol import SUBSCRIPTIONS, Worker
 from gossip.rpc.server import Address

@@ -9,10 +9,10 @@ import pytest
 from gossip.conf import load
 from gossip.core.errors import ConfigurationError
 from gossip.host.election import lease_election
-from gossip.host.election.lease import Lease
 from gossip.host.election.lease_election import LeaseElection
 from gossip.host.redis.backends import open_layer
 from gossip.host.redis.client import RedisUnavailable, RedisUnfit
+from gossip.host.redis.lease import Lease
 from gossip.rpc.server import Address, Store
 from gossip.stores.loading import begin_epoch
 from tests.support.waiting import DEADLINE

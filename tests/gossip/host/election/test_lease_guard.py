@@ -8,8 +8,8 @@ from redis.asyncio import Redis
 from structlog.testing import capture_logs
 
 from gossip.conf import load
-from gossip.host.election.lease import Lease
 from gossip.host.election.lease_guard import RENEWALS_PER_TERM, TRUSTED, LeaseGuard
+from gossip.host.redis.lease import Lease
 from gossip.host.redis.outage import RedisOutage
 from gossip.runtime.interfaces import TakenOver
 from tests.support.fakes.loop_clock import advance_clock

@@ -15,7 +15,7 @@ import pytest
 from pytest_django import DjangoDbBlocker
 
 from gossip.core.errors import ConfigurationError
-from gossip.core.events import RequestId
+from gossip.core.machine.events import RequestId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus

@@ -12,15 +12,15 @@ import pytest_asyncio
 
 from gossip.conf import load
 from gossip.core.errors import WriteRefused
-from gossip.core.events import KeyWrite
+from gossip.core.machine.events import KeyWrite
+from gossip.core.machine.message_items import Outgoing
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
-from gossip.core.user_messages.items import Outgoing
 from gossip.host.election import lease_election
-from gossip.host.election.lease import worker_address
 from gossip.host.election.lease_election import LeaseElection
 from gossip.host.redis.backends import open_layer
 from gossip.host.redis.client import open_redis
+from gossip.host.redis.lease import worker_address
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address
 from gossip.runtime.engine import Engine

@@ -2,7 +2,7 @@ import asyncio
 
 import pytest
 
-from gossip.core.effects import Notice, NoticeKind
+from gossip.core.machine.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
 from gossip.runtime.streams.feed import Feed
 from gossip.runtime.streams.watch import (

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 from structlog.testing import capture_logs
 
-from gossip.core.user_messages.items import DeliveredMessage
+from gossip.core.machine.message_items import DeliveredMessage
 from gossip.runtime.streams.listeners import MAX_QUEUED_BYTES, Listeners, Topics
 from gossip.runtime.streams.watch import WatchRefused
 from gossip.runtime.streams.watchers import MAX_HELD_BYTES

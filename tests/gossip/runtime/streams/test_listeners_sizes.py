@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from gossip.core.user_messages.items import DeliveredMessage
+from gossip.core.machine.message_items import DeliveredMessage
 from gossip.runtime.streams.listeners import MAX_QUEUED_BYTES, Listeners, Topics
 
 

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 
 from gossip.core.limits import Limits
+from gossip.formats import json_scanner
+from gossip.formats.detection import Format
+from gossip.formats.json_scanner import ArchiveFault
+from gossip.formats.reading import Reader
 from gossip.transfer.files import decoded
-from gossip.transfer.formats import json_scanner
-from gossip.transfer.formats.detection import Format
-from gossip.transfer.formats.json_scanner import ArchiveFault
-from gossip.transfer.formats.reading import Reader
 
 VALUES = {"a/ä": "Grüße", "b": '{"n": 1}'}
 FIRST = {"format": "gossipnode-state", "release": 1}

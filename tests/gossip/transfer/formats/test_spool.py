@@ -6,8 +6,8 @@ from contextlib import closing
 import pytest
 
 from gossip.core.replica.entries import Entry
-from gossip.transfer.formats.json_scanner import ArchiveFault
-from gossip.transfer.formats.spool import BATCH_SIZE, Spool
+from gossip.formats.json_scanner import ArchiveFault
+from gossip.formats.spool import BATCH_SIZE, Spool
 
 
 @pytest.fixture

@@ -2,41 +2,7 @@
 
 from typing import Any, Final
 
-from gossip.texts.http_errors import EFFECTS, HINTS
-
-REASONS_BY_STATUS: Final = {
-    400: ("invalid", "host", "version"),
-    401: ("unauthenticated",),
-    403: ("forbidden", "owner", "unproven"),
-    404: ("no-route", "missing-key", "missing-member", "unreachable", "unsupported"),
-    405: ("method",),
-    408: ("timeout",),
-    409: ("condition", "member-running", "setting"),
-    412: ("condition",),
-    413: ("too-large", "tags"),
-    414: ("too-large",),
-    415: ("media-type",),
-    426: ("unsupported",),
-    429: ("throttled", "overloaded"),
-    431: ("too-large",),
-    500: ("internal",),
-    501: ("unsupported",),
-    503: (
-        "behind",
-        "clock",
-        "copies",
-        "damaged",
-        "journal",
-        "not-ready",
-        "offline",
-        "overloaded",
-        "stopping",
-        "unanswered",
-        "unavailable",
-    ),
-    504: ("unconfirmed",),
-    507: ("quota",),
-}
+from gossip.texts.http_errors import REASONS, Reason
 
 _INTRODUCTION: Final = """\
 An error response. The table shows the usual effect of each reason, so always read the `effect` \
@@ -48,13 +14,13 @@ recursive delete that fails reports `unknown`, because it may already have delet
 """
 
 
-def _row(reason: str) -> str:
-    statuses = [str(status) for status, reasons in REASONS_BY_STATUS.items() if reason in reasons]
-    return f"| `{reason}` | {', '.join(statuses)} | `{EFFECTS[reason]}` | {HINTS[reason]} |"
+def _row(name: str, reason: Reason) -> str:
+    statuses = ", ".join(map(str, sorted(reason.statuses)))
+    return f"| `{name}` | {statuses} | `{reason.effect}` | {reason.hint} |"
 
 
 def describe_reasons(result: dict[str, Any], **_kwargs: Any) -> dict[str, Any]:
     """A postprocessing hook that adds the table of reasons to the `Error` schema."""
-    rows = "\n".join(_row(reason) for reason in sorted(HINTS))
+    rows = "\n".join(_row(name, REASONS[name]) for name in sorted(REASONS))
     result["components"]["schemas"]["Error"]["description"] = _INTRODUCTION + rows
     return result

@@ -6,23 +6,16 @@ from django.utils.text import capfirst
 
 from gossip import services
 from gossip.texts.escaping import in_line
-from gossip.texts.http_errors import HINTS
+from gossip.texts.http_errors import REASONS, UNKNOWN_REASON
 from gossip.texts.markup import code_spans
 
 
 def hint(error: Exception) -> SafeString:
     """Return the advice for a failed read or write as HTML, or "" if there is none."""
-    match error:
-        case services.EntryFault():
-            # The API's hint explains how to format a request, which wouldn't help with a form.
-            return SafeString()
-        case services.WriteUnconfirmed():
-            reason = "unconfirmed"
-        case services.WriteUnanswered():
-            reason = "unanswered"
-        case _:
-            reason = getattr(error, "reason", "unavailable")
-    return code_spans(HINTS.get(reason, ""))
+    if isinstance(error, services.EntryFault):
+        # The API's hint explains how to format a request, which wouldn't help with a form.
+        return SafeString()
+    return code_spans(REASONS.get(getattr(error, "reason", "unavailable"), UNKNOWN_REASON).hint)
 
 
 def explain(error: Exception, prefix: str = "") -> SafeString:

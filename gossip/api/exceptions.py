@@ -15,25 +15,11 @@ from rest_framework.exceptions import (
     ValidationError,
 )
 
+from gossip import services
 from gossip.api.requests import ApiRequest
 from gossip.api.responses import failure
-from gossip.core.errors import (
-    EntryFault,
-    GossipError,
-    WriteRefused,
-    WriteUnanswered,
-    WriteUnconfirmed,
-)
-from gossip.services import (
-    ForgetRefused,
-    NoEngine,
-    SendRefused,
-    Unavailable,
-    UnknownKey,
-    UnknownMember,
-    WatchRefused,
-)
-from gossip.texts.http_errors import Effect
+from gossip.services import EntryFault, GossipError, SendRefused, WriteRefused
+from gossip.texts.http_errors import REASONS, UNKNOWN_REASON, Effect
 
 RETRY_AFTER = {"Retry-After": "1"}
 """The header that tells the client to retry after one second.
@@ -45,23 +31,12 @@ either to end within seconds, or to last until an operator fixes them.
 EXPECTED = (APIException, GossipError)
 """Exceptions that views raise on purpose. Any other is a bug, which is logged and causes a 500."""
 
-_BY_REASON = {
-    "version": 400,
-    "owner": 403,
-    "unproven": 403,
-    "unreachable": 404,
-    "setting": 409,
-    "tags": 413,
-}
-"""The refusal reasons that have a fixed HTTP status, and need no special message or headers."""
-
-_BY_CLASS = {
-    UnknownKey: "missing-key",
-    UnknownMember: "missing-member",
-    ForgetRefused: "member-running",
-    WriteUnanswered: "unanswered",
-}
-"""The reasons of the exceptions that have no `reason` attribute, if the status doesn't give one."""
+_SERVICE_ERRORS = (
+    *(WriteRefused, services.WriteUnconfirmed, services.WriteUnanswered, SendRefused),
+    *(services.UnknownKey, services.UnknownMember, services.ForgetRefused),
+    *(services.NoEngine, services.Unavailable, services.WatchRefused),
+)
+"""The exceptions whose `reason` is a key of `REASONS`. Without one, the reason is `unavailable`."""
 
 _PUT_HINT = (
     'PUT /gossip/data/KEY takes the value itself as its JSON body, such as true or "Back soon".'
@@ -127,6 +102,7 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
     """Return the error response for an exception, or None if the exception has no HTTP status."""
     message, hint = str(error), getattr(error, "hint", "")
     headers: dict[str, str] = {}
+    reason = ""
     match error:
         case ValidationError():
             # Only query serializers raise `ValidationError`, so `detail` maps the name of each
@@ -141,59 +117,45 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
             status, hint = 400, _PUT_HINT
         case EntryFault():
             status = 413 if error.reason in {"value-size", "batch-size"} else 400
-        case UnknownKey() | UnknownMember():
-            status = 404
-        case ForgetRefused():
-            status = 409
-        case WriteRefused() if error.reason == "condition":
-            # Respond with 412 if the request has a precondition header such as `If-Match`. A failed
-            # `ifVersion` option alone gives 409 Conflict.
-            status = 412 if _has_precondition(context["request"]) else 409
-        case WriteRefused() | SendRefused() if error.reason in _BY_REASON:
-            status = _BY_REASON[error.reason]
-        case WriteRefused() if error.reason == "quota":
-            # Don't send `Retry-After`, because a retry is unlikely to succeed soon. Space becomes
-            # available when the quota is raised, or when entries or old tombstones are removed.
-            status, message = 507, f"The write was refused (quota): {error}"
-        case SendRefused():
-            status, headers = 429 if error.reason == "overloaded" else 503, RETRY_AFTER
-        case WriteRefused():
-            status, message = 503, f"The write was refused ({error.reason}): {error}"
-            headers = RETRY_AFTER
-        case WriteUnconfirmed():
-            # Don't send `Retry-After`, because the write is already stored on this node.
-            status = 504
-        case NoEngine() | Unavailable() | WriteUnanswered() | WatchRefused():
-            status, headers = 503, RETRY_AFTER
+        case _ if isinstance(error, _SERVICE_ERRORS):
+            reason = getattr(error, "reason", "unavailable")
+            status = _status(error, reason, context["request"])
+            # A retry is unlikely to succeed soon after any other status. That includes 507, because
+            # a full quota needs an operator, or time for old tombstones to be removed.
+            headers = RETRY_AFTER if status in {429, 503} else {}
+            if isinstance(error, WriteRefused) and status >= 500:
+                message = f"The write was refused ({reason}): {error}"
         case _:
             return None
     fields = _fields(error)
     if isinstance(error, getattr(context.get("view"), "inconclusive_errors", ())):
         fields["effect"] = "unknown"
-    return failure(status, message[:1].upper() + message[1:], headers=headers, hint=hint, **fields)
+    message = message[:1].upper() + message[1:]
+    return failure(status, message, headers=headers, reason=reason, hint=hint, **fields)
+
+
+def _status(error: GossipError, reason: str, request: HttpRequest) -> int:
+    """Return the status for a reason. For two reasons, it also depends on the request."""
+    # A failed `ifVersion` option gives 409 Conflict, but a failed precondition header gives 412.
+    if reason == "condition" and {"If-Match", "If-None-Match"} & request.headers.keys():
+        return 412
+    if reason == "overloaded" and isinstance(error, SendRefused):
+        return 429
+    return REASONS.get(reason, UNKNOWN_REASON).statuses[0]
 
 
 def _fields(error: Exception) -> dict[str, object]:
-    """Return the extra fields of an error response, such as `copies`, `key` and `reason`."""
-    if isinstance(error, WriteUnconfirmed):
-        return {"copies": error.copies, "reason": "unconfirmed"}
+    """Return the extra fields of an error response, such as `copies` and `key`."""
     fields: dict[str, object] = {}
+    if isinstance(error, services.WriteUnconfirmed):
+        fields["copies"] = error.copies
     if isinstance(error, EntryFault | WriteRefused | OutOfScope) and error.key is not None:
         fields["key"] = error.key
-    if isinstance(error, WriteRefused | SendRefused | Unavailable) and hasattr(error, "reason"):
-        fields["reason"] = error.reason
-    for kind, reason in _BY_CLASS.items():
-        if isinstance(error, kind):
-            fields["reason"] = reason
     if isinstance(error, OutOfScope) and error.prefixes:
         fields["prefixes"] = error.prefixes
-    if isinstance(error, UnknownKey):
+    if isinstance(error, services.UnknownKey):
         fields["effect"] = error.effect
     return fields
-
-
-def _has_precondition(request: HttpRequest) -> bool:
-    return "If-Match" in request.headers or "If-None-Match" in request.headers
 
 
 def bad_request(request: HttpRequest, exception: Exception) -> HttpResponse:

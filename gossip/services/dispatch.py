@@ -61,6 +61,8 @@ class UnknownKey(GossipError, KeyError):
             from other nodes. Otherwise `"none"`, or `"unknown"` if the node can't tell.
     """
 
+    reason = "missing-key"
+
     def __init__(self, key: str, effect: Effect = "none") -> None:
         super().__init__(key)
         self.effect = effect
@@ -76,6 +78,8 @@ class UnknownMember(GossipError, KeyError):
     This is also a `KeyError`.
     """
 
+    reason = "missing-member"
+
     def __str__(self) -> str:
         return f"Member '{self.args[0]}' is not listed"
 
@@ -87,6 +91,8 @@ class ForgetRefused(GossipError):
 
     You can forget a suspected or lost member even if its connection is still open.
     """
+
+    reason = "member-running"
 
 
 def running_node() -> NodeInterface:

@@ -30,7 +30,7 @@ from django.core.management import BaseCommand, get_commands, load_command_class
 import gossip
 from gossip.api.schema import document
 from gossip.conf.variables import VARIABLES
-from gossip.texts.http_errors import EFFECTS, Effect
+from gossip.texts.http_errors import REASONS, Effect
 from gossipnode.cli.main import COMMANDS, root_parser
 from tests.support.docs.manual import MAKEFILES, code_blocks, text_of
 
@@ -224,7 +224,7 @@ def _fields(schema: Any, schemas: dict[str, Any]) -> Iterator[str]:
 
 def _errors() -> Names:
     yield "error effects", dict.fromkeys(typing.get_args(Effect), "")
-    yield from ((f"error reason {reason}", {"effect": it}) for reason, it in EFFECTS.items())
+    yield from ((f"error reason {name}", {"effect": it.effect}) for name, it in REASONS.items())
 
 
 def _metrics() -> Names:

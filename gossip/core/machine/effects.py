@@ -8,6 +8,7 @@ from enum import StrEnum
 
 import msgspec
 
+from gossip.core.errors import WriteRefusal
 from gossip.core.machine.events import LinkId, RequestId
 from gossip.core.machine.message_items import DeliveredMessage, DeliveryGap
 from gossip.core.members.record import PeerRecord
@@ -156,7 +157,7 @@ class Reply(Effect, frozen=True):
     Two kinds of write add no entry here: the import of an outdated entry, and a delete with
     `skip_absent` set, if the key is known to have no value.
     """
-    refused: str | None = None
+    refused: WriteRefusal | None = None
     """Why the writes were rejected, as in `WriteRefused.reason`, or None if they succeeded."""
     detail: str = ""
     key: str | None = None

@@ -7,6 +7,7 @@ sent to peers.
 
 from collections.abc import Iterable, Iterator
 
+from gossip.core.errors import Uncertainty
 from gossip.core.health import Problem
 from gossip.core.helpers.abbreviation import abbreviate
 from gossip.core.helpers.bounded import BoundedDict
@@ -100,7 +101,7 @@ class Replica:
         """Whether this node has caught up, and isn't missing entries because of the quota."""
         return self._context.phase.caught_up and not self.quota.has_shortfall
 
-    def why_key_may_exist(self, key: str | None) -> str | None:
+    def why_key_may_exist(self, key: str | None) -> Uncertainty | None:
         """Return why this node can't tell whether a key exists, if it has no value for the key.
 
         Return `"damaged"` if the key's database row is damaged, or `"behind"` if the initial sync

@@ -16,7 +16,7 @@ from django.utils.html import strip_tags
 from gossip.conf.loading import load
 from gossip.core.errors import Unavailable, WriteRefused, WriteUnconfirmed
 from gossip.stores.rows import upsert_peers
-from gossip.texts.http_errors import HINTS
+from gossip.texts.http_errors import REASONS
 from tests.support.clients.forms import link, messages, open_form, read_form
 from tests.support.fakes.fake_node import ME, NOW, FakeNode
 
@@ -124,7 +124,7 @@ def test_entry_form_shows_write_rejection_and_keeps_input(
     page = client.post("/admin/gossip/entryrow/add/", form).content.decode()
     assert "Nothing was changed: the words of the node" in page
     assert "12345</textarea>" in page
-    assert HINTS[reason] in unescape(page)
+    assert REASONS[reason].hint in unescape(page)
 
 
 def test_rejected_write_shows_message_as_text_with_hint(client: Client, fake: FakeNode) -> None:
@@ -132,7 +132,7 @@ def test_rejected_write_shows_message_as_text_with_hint(client: Client, fake: Fa
     form = {"key": "k", "value": "1", "seen": "0"}
     page = client.post("/admin/gossip/entryrow/add/", form).content.decode()
     assert "&lt;b&gt;<code>x</code>&lt;/b&gt;: database or disk is full. " in page
-    assert HINTS["journal"] in unescape(page)
+    assert REASONS["journal"].hint in unescape(page)
 
 
 def test_save_inside_transaction_names_transaction_instead_of_disk(client, fake):
@@ -140,7 +140,7 @@ def test_save_inside_transaction_names_transaction_instead_of_disk(client, fake)
     with transaction.atomic():
         page = client.post("/admin/gossip/entryrow/add/", {"key": "k", "value": "1", "seen": "0"})
     assert "outside of transaction.atomic()" in page.text
-    assert HINTS["journal"] not in unescape(page.text)
+    assert REASONS["journal"].hint not in unescape(page.text)
 
 
 def test_all_dead_members_can_be_removed_with_one_form(client: Client, fake: FakeNode) -> None:
@@ -170,7 +170,7 @@ def test_pages_return_503_while_node_is_unavailable(
     answer = client.get(path)
     assert answer.status_code == 503
     assert "There is nothing to show: the &lt;view&gt; does not answer." in answer.text
-    assert HINTS["unavailable"] in unescape(answer.text)
+    assert REASONS["unavailable"].hint in unescape(answer.text)
 
 
 def test_forget_reports_unavailable_node_once_and_changes_nothing(
@@ -363,7 +363,7 @@ def test_under_replicated_write_shows_warning_and_is_recorded_in_admin_log(
     form = {"key": "k", "value": "1", "seen": "0"}
     page = client.post("/admin/gossip/entryrow/add/", form, follow=True).content.decode()
     assert "he write has too few copies" in page
-    assert HINTS["unconfirmed"].replace("`", "") in unescape(strip_tags(page))
+    assert REASONS["unconfirmed"].hint.replace("`", "") in unescape(strip_tags(page))
     assert "Nothing was changed" not in page
     assert LogEntry.objects.get().is_addition()
 

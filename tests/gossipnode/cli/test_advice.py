@@ -9,7 +9,7 @@ from subprocess import PIPE
 import pytest
 
 from gossip.texts.health_advice import explain_reason, explain_status
-from gossip.texts.http_errors import HINTS
+from gossip.texts.http_errors import REASONS
 from gossipnode.cli.main import main
 from tests.support.child_process import running_process
 from tests.support.clients.cli_process import COMMAND, WITHIN, Ended, Script, on_terminal
@@ -69,7 +69,9 @@ def test_set_shows_usage_for_key_with_equals_sign_only_without_value(script, nod
 def test_error_line_ends_with_hint_from_node(script):
     ended = script("set", "hinted", "x", "--copies", "9")
     assert ended.code == 5
-    assert re.fullmatch(rf"gossipnode: .*[^.]\. {re.escape(HINTS['copies'])}\n", ended.errors)
+    assert re.fullmatch(
+        rf"gossipnode: .*[^.]\. {re.escape(REASONS['copies'].hint)}\n", ended.errors
+    )
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ import traceback
 import httpx2
 import pytest
 
-from gossip.texts.http_errors import HINTS, error_json
+from gossip.texts.http_errors import REASONS, error_json
 from gossipnode.client import (
     AnswerLost,
     BadRequest,
@@ -91,7 +91,7 @@ def test_reason_and_effect_choose_exception_regardless_of_message(
 def test_phrase_from_proxy_overrides_effect_and_hint(call, status, reason):
     error = raised_by(call, failed(status, f"{RETRIED}'k' is a problem", reason))
     assert (type(error), error.effect) == (AnswerLost, "unknown")
-    assert error.hint != HINTS[reason]
+    assert error.hint != REASONS[reason].hint
 
 
 def test_unconfirmed_write_stays_applied_after_proxy_retry():
@@ -147,8 +147,8 @@ def test_hint_of_node_is_in_traceback_and_survives_pickling(connect, node):
     with pytest.raises(Unavailable) as raised:
         connect(url(node)).set("hinted", 1, copies=9)
     error = pickle.loads(pickle.dumps(raised.value))
-    assert (error.reason, error.effect, error.hint) == ("copies", "none", HINTS["copies"])
-    assert traceback.format_exception_only(error)[-1] == f"{HINTS['copies']}\n"
+    assert (error.reason, error.effect, error.hint) == ("copies", "none", REASONS["copies"].hint)
+    assert traceback.format_exception_only(error)[-1] == f"{REASONS['copies'].hint}\n"
 
 
 @pytest.mark.slow

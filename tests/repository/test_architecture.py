@@ -1,8 +1,4 @@
-"""Checks the import rules in the source code: a layer may import only from layers below it.
-
-A `lazy import` counts like any other, because it delays a dependency and doesn't remove it. So does
-an import in a function or in a `TYPE_CHECKING` block.
-"""
+"""Checks the rules for imports and I/O that the contracts in pyproject.toml can't express."""
 
 import ast
 import subprocess
@@ -13,6 +9,9 @@ from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 
 import pytest
+from grimp import ImportGraph
+
+from devtools.import_contract import MayImport
 
 ROOT = Path(__file__).parents[2]
 MODULES = {
@@ -20,62 +19,6 @@ MODULES = {
     for package in ("gossip", "gossipnode")
     for path in sorted((ROOT / package).rglob("*.py"))
 }
-
-MAY_IMPORT: dict[str, set[str]] = {
-    "version": set(),
-    "core": set(),
-    "utils": set(),
-    "columns": set(),
-    "migrations": set(),
-    "models": {"columns"},
-    "sim": {"core"},
-    "formats": {"core"},
-    "runtime": {"core", "utils"},
-    # `conf` imports `stores` for the data directory's file names and the SQLite connection class.
-    "conf": {"core", "stores", "utils"},
-    "stores": {"columns", "core", "formats", "models", "runtime", "utils"},
-    "transport": {"conf", "core", "runtime", "utils"},
-    "consumers": {"conf", "core", "runtime", "utils"},
-    "routing": {"consumers", "runtime", "utils"},
-    "rpc": {"conf", "consumers", "core", "runtime", "stores", "transport", "utils"},
-    "services": {"core", "runtime", "utils"},
-    "cache": {"core", "services"},
-    "constance": {"cache", "services", "utils"},
-    "layer": {"core", "rpc", "services", "utils"},
-    "background": {"core", "runtime", "utils"},
-    "signals": {"background", "core", "services"},
-    "testing": {"core", "runtime", "services", "signals", "utils"},
-    "testing_plugin": {"testing", "utils"},
-    "api": {"conf", "core", "formats", "services", "utils"},
-    "templatetags": {"core", "services", "utils"},
-    "dashboard": {"api", "core", "services", "templatetags", "utils"},
-    "admin": {"api", "columns", "core", "dashboard", "models", "services", "stores", "utils"},
-    "transfer": {"conf", "core", "formats", "stores", "utils"},
-    "consul": {"api", "conf", "formats", "services"},
-    "urls": {"api", "consul", "dashboard"},
-    # The composition root (`host`), which assembles a node, and the layers that start it.
-    "host": {
-        *("admin", "background", "conf", "core", "routing", "rpc", "runtime", "stores"),
-        *("layer", "signals", "templatetags", "testing", "transport", "utils"),
-    },
-    "project": {"admin", "api", "core", "host", "routing", "runtime", "utils"},
-    "checks": {"cache", "conf", "host", "stores", "utils"},
-    "apps": {"checks", "host", "runtime", "utils"},
-    "management": {
-        *("api", "conf", "core", "formats", "host", "runtime", "services", "sim", "stores"),
-        *("transfer", "utils"),
-    },
-    "scaled": {"host"},
-    "gossip": {"host", "utils"},
-    "client": {"utils"},
-    "installer": {"conf", "core", "host", "transport", "utils"},
-    "cli": {"client", "conf", "core", "formats", "installer", "management", "transfer", "utils"},
-}
-"""Maps each layer to the layers that it may import.
-
-The layers are the top-level modules and packages of `gossip`, `gossip/__init__.py` itself, and the
-`client`, `cli` and `installer` packages of `gossipnode`.
-"""
 
 THIRD_PARTY_OF_CORE = {"cryptography", "msgspec", "rfc8785", "sortedcontainers"}
 IMPURE = {
@@ -97,15 +40,6 @@ def source(module: str) -> ast.Module:
     return ast.parse(MODULES[module].read_text())
 
 
-def layer(name: str) -> str:
-    """Return the layer of a module or of a name in it. The standalone project is `gossipnode`."""
-    package, top, *_ = *name.split("."), ""
-    if package == "gossipnode":
-        return top if top in {"cli", "client", "installer"} else package
-    # The file formats are a lower layer than the rest of `transfer`, because `stores` uses them.
-    return "formats" if name.startswith("gossip.formats") else top or package
-
-
 def imports(tree: ast.AST) -> Iterator[str]:
     """Yield the full dotted name of each import, such as `gossip.core.machine.config.Config`."""
     for node in ast.walk(tree):
@@ -114,13 +48,6 @@ def imports(tree: ast.AST) -> Iterator[str]:
         elif isinstance(node, ast.ImportFrom):
             assert node.level == 0, "imports are absolute"
             yield from (f"{node.module}.{alias.name}" for alias in node.names)
-
-
-def upward(tree: ast.AST, importer: str) -> list[str]:
-    """Return the imports that `MAY_IMPORT` doesn't allow for the layer `importer`."""
-    allowed = MAY_IMPORT[importer] | {importer, "gossip", "version", "__version__"}
-    own = (name for name in imports(tree) if name.partition(".")[0] in MODULES)
-    return [name for name in own if layer(name) not in allowed]
 
 
 def import_graph() -> dict[str, set[str]]:
@@ -160,26 +87,9 @@ def impure(tree: ast.AST) -> list[str]:
     return found
 
 
-@pytest.mark.parametrize("module", [name for name in MODULES if layer(name) != "gossipnode"])
-def test_each_layer_imports_only_from_lower_layers(module: str) -> None:
-    assert upward(source(module), layer(module)) == []
-
-
 def test_modules_have_no_import_cycles() -> None:
+    """Unlike the contract for siblings, this also finds a cycle through an `__init__.py`."""
     assert cycle(import_graph()) == []
-
-
-def test_allowed_layer_dependencies_have_no_cycles() -> None:
-    assert cycle(MAY_IMPORT) == []
-
-
-def test_client_does_not_depend_on_django() -> None:
-    graph = import_graph()
-    used = [module for module in MODULES if layer(module) == "client"]
-    for module in used:
-        used.extend(graph[module].difference(used))
-    packages = {name.partition(".")[0] for module in used for name in imports(source(module))}
-    assert "django" not in packages
 
 
 @pytest.mark.parametrize("module", ["gossip", "gossipnode.client", "gossipnode.cli.main"])
@@ -188,7 +98,7 @@ def test_import_does_not_load_django(module: str) -> None:
     subprocess.run([sys.executable, "-c", program], cwd=ROOT, check=True)
 
 
-@pytest.mark.parametrize("module", [name for name in MODULES if layer(name) == "core"])
+@pytest.mark.parametrize("module", [name for name in MODULES if name.startswith("gossip.core")])
 def test_core_uses_no_clock_global_randomness_or_io(module: str) -> None:
     assert impure(source(module)) == []
 
@@ -205,10 +115,6 @@ def test_only_client_identity_module_reads_client_address() -> None:
 
 
 def test_import_checkers_detect_violations_without_false_positives() -> None:
-    for statement in ("from", "lazy from", "def late(): from"):
-        tree = ast.parse(f"import gossip.core, json\n{statement} gossip.stores import journal")
-        assert upward(tree, "api") == ["gossip.stores.journal"]
-    assert upward(ast.parse("import gossipnode.settings"), "cli") == ["gossipnode.settings"]
     assert set(cycle({"a": {"b"}, "b": {"c"}, "c": {"a"}, "d": {"a"}})) == {"a", "b", "c"}
     program = """
 import random, time
@@ -217,6 +123,26 @@ def allowed(rng: random.Random): return rng.random()
 def forbidden(): return random.random(), open("x")
 """
     assert sorted(impure(ast.parse(program))) == ["open", "random.choice", "random.random", "time"]
+
+
+@pytest.mark.parametrize(
+    ("importer", "imported", "is_kept"),
+    [
+        ("gossip.sim.host", "gossip.core.node", True),
+        ("gossip.sim.host", "gossip.sim.disk", True),
+        ("gossip.sim.host", "gossip.stores", False),
+        ("gossip.sim.host", "gossipnode", False),
+        ("gossip.core.node", "gossip.version", True),
+        ("gossip.core.node", "gossip.utils.asgi", False),
+        ("gossipnode.client.watch", "gossip.core.errors", False),
+        ("gossipnode.urls", "gossip.services", True),
+    ],
+)
+def test_import_contract_allows_only_listed_packages(importer, imported, is_kept) -> None:
+    graph = ImportGraph()
+    graph.add_import(importer=importer, imported=imported)
+    contract = MayImport("test", {}, {"rows": ["sim: core", "gossipnode.client: utils"]})
+    assert contract.check(graph, verbose=False).kept is is_kept
 
 
 def test_core_has_no_lazy_imports() -> None:

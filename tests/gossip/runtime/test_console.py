@@ -189,8 +189,10 @@ def test_dropped_lines_are_reported_in_terminal_format():
     "setup",
     [
         "configuration.settings.LOGGING_CONFIG = None; configuration.configure('info')",
-        "configuration.settings.LOGGING = {'root': {'handlers': ['own']}};"
-        " configuration.configure('info')",
+        (
+            "configuration.settings.LOGGING = {'root': {'handlers': ['own']}}\n"
+            "configuration.configure('info')"
+        ),
         "configuration.configure('info', embedded=True)",
     ],
 )

@@ -13,8 +13,8 @@ from typing import Any, Final, Self, cast
 import msgspec
 from msgspec.structs import replace
 
-from gossip.core import user_messages
 from gossip.core.errors import EntryFault, WriteUnanswered
+from gossip.core.machine import message_items
 from gossip.core.machine.message_items import REPLIES
 from gossip.runtime.streams import listeners
 from gossip.runtime.streams.listeners import Gap, Listener, Message, Topics
@@ -218,7 +218,7 @@ def reply(message: Message, value: object) -> None:
     _send("areply", [_reply_to(message, value)])
 
 
-async def asend_checked(messages: list[user_messages.Outgoing]) -> None:
+async def asend_checked(messages: list[message_items.Outgoing]) -> None:
     """Send messages that `checked_message` has already validated."""
     node = running_node()
     await run_in_node_loop(node, node.send(messages))
@@ -226,7 +226,7 @@ async def asend_checked(messages: list[user_messages.Outgoing]) -> None:
 
 def checked_message(
     topic: str, value: object, to: str | None, replies: str = ""
-) -> user_messages.Outgoing:
+) -> message_items.Outgoing:
     """Validate a message and convert it to the core's type, or raise `EntryFault`.
 
     For a query, `replies` is the topic on which the replies are expected.
@@ -235,7 +235,7 @@ def checked_message(
     # Reject `to=""`. The core would send the message to all members, but the caller meant one.
     if to is not None and not (0 < len(to) <= LIMITS.key and _is_unicode(to)):
         raise EntryFault("to", "`to` must be the node ID of a member")
-    return user_messages.Outgoing(
+    return message_items.Outgoing(
         checked_identifier("topic", topic), value_text(value), to or "", replies
     )
 
@@ -446,7 +446,7 @@ def listener_counts() -> WatchCounts:
 class Query:
     """The result of `aask`. It sends the query when you enter it or start iterating over it."""
 
-    def __init__(self, query: user_messages.Outgoing, wait: float) -> None:
+    def __init__(self, query: message_items.Outgoing, wait: float) -> None:
         self._context: AbstractAsyncContextManager[Subscription[Message]] = _replies(query, wait)
 
     async def __aenter__(self) -> Subscription[Message]:
@@ -530,11 +530,11 @@ def _is_unicode(text: str) -> bool:
     return text.encode(errors="replace").decode() == text
 
 
-def _send(instead: str, messages: list[user_messages.Outgoing]) -> None:
+def _send(instead: str, messages: list[message_items.Outgoing]) -> None:
     wait(instead, lambda: running_node().send(messages), WriteUnanswered)
 
 
-def _reply_to(message: Message, value: object) -> user_messages.Outgoing:
+def _reply_to(message: Message, value: object) -> message_items.Outgoing:
     if message.reply is None:
         raise EntryFault(
             "reply",
@@ -544,8 +544,8 @@ def _reply_to(message: Message, value: object) -> user_messages.Outgoing:
     return checked_message(message.reply, value, message.sender)
 
 
-def _checked_batch(messages: Iterable[object], to: str | None) -> list[user_messages.Outgoing]:
-    checked: list[user_messages.Outgoing] = []
+def _checked_batch(messages: Iterable[object], to: str | None) -> list[message_items.Outgoing]:
+    checked: list[message_items.Outgoing] = []
     size = 0
     for given in islice(messages, LIMITS.batch_keys + 1):
         each = _outgoing(given, to)
@@ -601,7 +601,7 @@ def _checked_wait(wait: float) -> float:
     return wait
 
 
-def _query(topic: str, value: object, to: str | None, wait: float) -> user_messages.Outgoing:
+def _query(topic: str, value: object, to: str | None, wait: float) -> message_items.Outgoing:
     query = checked_message(_checked_listenable(topic), value, to, REPLIES + secrets.token_hex(8))
     return replace(query, timeout=ceil(wait * 1000))
 
@@ -611,7 +611,7 @@ async def _subscribe(topics: Topics) -> Listener:
     return await read(node, node.listen(topics, asyncio.get_running_loop()))
 
 
-async def _send_query(query: user_messages.Outgoing) -> Subscription[Message]:
+async def _send_query(query: message_items.Outgoing) -> Subscription[Message]:
     """Subscribe to the replies and then send the query, so that no early reply is missed."""
     replies = await _subscribe(Topics(key=query.reply, sender=query.to or None))
     try:
@@ -625,7 +625,7 @@ async def _send_query(query: user_messages.Outgoing) -> Subscription[Message]:
 
 @asynccontextmanager
 async def _replies(
-    query: user_messages.Outgoing, wait: float
+    query: message_items.Outgoing, wait: float
 ) -> AsyncIterator[Subscription[Message]]:
     with opened(await _send_query(query)) as replies:
         timer = asyncio.get_running_loop().call_later(wait, _finish, replies)

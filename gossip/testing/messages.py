@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
-from gossip.core import user_messages
+from gossip.core.machine import message_items
 from gossip.core.roster.member import Status
 from gossip.core.stats import MemberView
 from gossip.runtime.streams.listeners import Message
@@ -24,8 +24,8 @@ class MessageRecorder:
         """
 
     def replies(
-        self, messages: Iterable[user_messages.Outgoing], members: Mapping[str, MemberView]
-    ) -> Iterator[user_messages.DeliveredMessage]:
+        self, messages: Iterable[message_items.Outgoing], members: Mapping[str, MemberView]
+    ) -> Iterator[message_items.DeliveredMessage]:
         """Record these messages, and yield the replies of the active members."""
         active = {node_id for node_id, view in members.items() if view.status == Status.ACTIVE}
         for each in messages:
@@ -34,6 +34,6 @@ class MessageRecorder:
             for (node_id, topic), responder in self.responders.items():
                 asked = each.reply and each.topic == topic and each.to in {"", node_id}
                 if asked and node_id in active:
-                    yield user_messages.DeliveredMessage(
+                    yield message_items.DeliveredMessage(
                         node_id, each.reply, value_text(responder(message)), NODE_ID
                     )

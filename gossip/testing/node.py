@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from gossip.core import user_messages
+from gossip.core.machine import message_items
 from gossip.core.machine.message_items import REPLIES
 from gossip.core.members.record import PeerRecord
 from gossip.core.roster.member import Status
@@ -121,7 +121,7 @@ class MemoryNode:
         """
         sender = checked_string("sender", sender)
         reply = REPLIES + secrets.token_hex(8) if query else ""
-        message = user_messages.DeliveredMessage(
+        message = message_items.DeliveredMessage(
             sender, checked_identifier("topic", topic), value_text(value), "", reply
         )
         self._ensure_member(sender)
@@ -145,9 +145,9 @@ class MemoryNode:
             ...     print(next(messages))
             Gap(sender='till-1')
         """
-        self._deliver(user_messages.DeliveryGap(plain_string(sender)))
+        self._deliver(message_items.DeliveryGap(plain_string(sender)))
 
-    def _deliver(self, item: user_messages.DeliveredMessage | user_messages.DeliveryGap) -> None:
+    def _deliver(self, item: message_items.DeliveredMessage | message_items.DeliveryGap) -> None:
         self._background.run(self._engine.deliver(item))
         if running_loop() is None:
             _send_signal(to_listener_item(item))

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
-from gossip.core import user_messages
+from gossip.core.machine import message_items
 from gossip.core.machine.message_items import REPLIES, Position
 from gossip.logs.logger import get_logger
 from gossip.runtime.streams.watch import Subscription, WatchEnded, WatchRefused
@@ -206,7 +206,7 @@ class Listeners:
         return listener
 
     def deliver(
-        self, items: Iterable[user_messages.DeliveredMessage | user_messages.DeliveryGap]
+        self, items: Iterable[message_items.DeliveredMessage | message_items.DeliveryGap]
     ) -> None:
         """Pass messages and gap notices from the core to the listeners whose filters match."""
         if self._listeners:
@@ -225,10 +225,10 @@ class Listeners:
 
 
 def to_listener_item(
-    item: user_messages.DeliveredMessage | user_messages.DeliveryGap,
+    item: message_items.DeliveredMessage | message_items.DeliveryGap,
 ) -> Message | Gap:
     """Convert a message or gap from the core to the public type that listeners receive."""
-    if isinstance(item, user_messages.DeliveryGap):
+    if isinstance(item, message_items.DeliveryGap):
         return Gap(item.sender)
     to, reply = item.to or None, item.reply or None
     return Message(item.sender, item.topic, item.value, to, reply, item.position, item.deadline)

@@ -7,8 +7,8 @@ import tracemalloc
 import msgspec
 import pytest
 
-from gossip.core import user_messages
 from gossip.core.errors import Unavailable
+from gossip.core.machine import message_items
 from gossip.core.machine.events import Instant
 from gossip.core.replica.entries import Entry
 from gossip.rpc.server import SOCKET, RpcServer, serve_locally
@@ -50,7 +50,7 @@ async def test_listeners_receive_same_message_object_and_end_when_worker_stops(
 ) -> None:
     first, second = [await world.remote.listen(Topics(), world.remote.loop) for _ in range(2)]
     world.node.listeners.deliver(
-        [user_messages.DeliveredMessage("b", "a", b"1"), user_messages.DeliveryGap("b")]
+        [message_items.DeliveredMessage("b", "a", b"1"), message_items.DeliveryGap("b")]
     )
     await until(lambda: first.has_changes and second.has_changes)
     one, other = await first.batch(), await second.batch()
@@ -76,7 +76,7 @@ async def test_query_deadline_is_adjusted_for_worker_clock_skew(
     listener = await world.remote.listen(Topics(), world.remote.loop)
     now = update_last_seen()
     world.node.listeners.deliver(
-        user_messages.DeliveredMessage("b", topic, b"1", "", "r", deadline=now + left)
+        message_items.DeliveredMessage("b", topic, b"1", "", "r", deadline=now + left)
         for topic, left in (("first", 600_000), ("abandoned", 60_000), ("wanted", 600_000))
     )
     assert (await anext(listener)).key == "first"

@@ -61,14 +61,15 @@ def test_node_that_stopped_waiting_for_initial_sync_reports_only_known_deletes(e
 @without_value
 def test_node_that_rejected_keys_for_its_quota_reports_no_absence_but_allows_listing(entry):
     full = node(entry, caught_up=True, full=True)
-    with pytest.raises(Unsure, match="GOSSIP_MAX_STATE_BYTES"):
+    with pytest.raises(Unsure, match="GOSSIP_MAX_STATE_BYTES") as raised:
         client_rules.read(full, "k", NOW)
+    assert raised.value.cause == "quota"
     client_rules.check_absence_is_certain(full, None)
 
 
 @pytest.mark.parametrize(
     "found",
-    [LIVE, Unsure("damaged", ""), Unsure("behind", client_rules.QUOTA_TOO_SMALL)],
+    [LIVE, Unsure("damaged", ""), Unsure("behind", "", cause="quota")],
     ids=["live", "damaged", "rejected"],
 )
 def test_delete_of_live_damaged_or_rejected_key_keeps_condition(found):

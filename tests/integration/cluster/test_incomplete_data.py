@@ -15,6 +15,7 @@ from tests.integration.storage_faults import SMALL, damage
 from tests.support.clients.cli_process import Script
 from tests.support.network.closed_port import CLOSED
 from tests.support.network.ports import free_port
+from tests.support.nodes.multi_process_node import ScaledNode
 from tests.support.nodes.node_process import NodeProcess, started
 from tests.support.nodes.prefilled_database import fill
 from tests.support.nodes.shared_node import url
@@ -196,6 +197,20 @@ def test_node_too_full_to_replicate_all_keys_allows_list_and_delete_but_export_f
         with shell(small) as site_shell:
             assert "storage quota" in str(site_shell("services.get('other')"))
         check_copies(small, tmp_path, "held", by_url=False)
+
+
+def test_web_process_deletes_key_that_did_not_fit_into_quota_of_separate_worker(tmp_path):
+    with NodeProcess(free_port(), tmp_path / "large") as large:
+        settings = SMALL | {"GOSSIP_BOOTSTRAP_PEERS": large.url}
+        with ScaledNode(tmp_path / "small", web=1, workers=1, settings=settings) as small:
+            [web] = small.web
+            for key, value in LARGE.items():
+                large.client.set(key, value)
+            eventually(lambda: mark(web) == "behind")
+            key = min(LARGE.keys() - web.client.data().keys())
+            assert "storage quota" in web.client.get(f"/gossip/data/{key}").json["message"]
+            assert web.client.delete(key).status == 200
+            eventually(lambda: key not in large.client.data())
 
 
 @pytest.mark.full

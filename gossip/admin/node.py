@@ -115,10 +115,10 @@ def _gossip_settings(now: Overview) -> list[Fact]:
     """
     node = settings.GOSSIP
     hops = f"{node.max_ttl} hop{'' if node.max_ttl == 1 else 's'}"
-    if not node.max_ttl_given:
+    if "max_ttl" not in node.given:
         hops = f"auto (at least {hops}, more in a large cluster)"
     suspicion = f"{node.suspicion_timeout:,} ms"
-    if not node.suspicion_timeout_given:
+    if "suspicion_timeout" not in node.given:
         suspicion = f"auto (when probes fail, sent every {node.probe_interval:,} ms)"
     peers = "\n".join(node.bootstrap_peers) or "none"
     return [

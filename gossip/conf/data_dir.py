@@ -74,7 +74,7 @@ def outside_project(node: NodeSettings) -> NodeSettings:
     or if this user may not enter `data`, which may then contain the node's directory.
     Raises `ConfigurationError` if the user has no home directory.
     """
-    return node if node.data_dir_given else replace(node, data_dir=_located(node.data_dir))
+    return node if "data_dir" in node.given else replace(node, data_dir=_located(node.data_dir))
 
 
 def _located(default: Path) -> Path:
@@ -114,7 +114,7 @@ def share_in(environ: MutableMapping[str, str]) -> None:
     # missing, because Django's settings may load a `.env` file later.
     names = ("PORT", "GOSSIP_DATA_DIR", "PUBLIC_URL", "GOSSIP_PUBLIC_URL", "GOSSIP_BOOTSTRAP_PEERS")
     node = load({name: environ.get(name, "") for name in names}, Path())
-    if node.data_dir_given:
+    if "data_dir" in node.given:
         return
     ours, theirs = _located(node.data_dir), _located(node.data_dir.with_name(str(DEFAULT_PORT)))
     has_own = ours.exists() or DEFAULT_PORT in local_peer_ports(node)
@@ -176,7 +176,8 @@ def warn_of_ignored_port(node: NodeSettings, of_commands: NodeSettings) -> None:
 
 def why_required(node: NodeSettings) -> str | None:
     """Return an error message if a site with `DEBUG` off has no data directory, or else None."""
-    if not node.embedded or settings.DEBUG or node.data_dir_given or not is_missing(node.data_dir):
+    is_given = "data_dir" in node.given
+    if not node.embedded or settings.DEBUG or is_given or not is_missing(node.data_dir):
         return None
     return (
         f"DEBUG is off, and the default data directory {node.data_dir} doesn't exist. Set"
@@ -267,7 +268,7 @@ def warn_of_surprises(node: NodeSettings) -> None:
 def neighbors(node: NodeSettings) -> list[Path]:
     """Return the default directories that have data, except those that are `reported`."""
     with suppress(OSError):
-        found = set() if node.data_dir_given else set(node.data_dir.parent.iterdir())
+        found = set() if "data_dir" in node.given else set(node.data_dir.parent.iterdir())
         return sorted(filter(_has_store, found - reported))
     return []
 
@@ -294,7 +295,7 @@ def _warn_if_empty(node: NodeSettings) -> None:
 
 
 def _is_in_project(node: NodeSettings) -> bool:
-    if not node.data_dir_given:
+    if "data_dir" not in node.given:
         return True
     project = getattr(settings, "BASE_DIR", None)
     return project is not None and node.data_dir.resolve().is_relative_to(Path(project).resolve())
@@ -306,7 +307,8 @@ def _is_marked(node: NodeSettings) -> bool:
 
 def is_empty_default(node: NodeSettings) -> bool:
     """Return True if `GOSSIP_DATA_DIR` is unset and the default directory has no node data yet."""
-    return not node.data_dir_given and all(is_missing(node.data_dir / it) for it in _STORE_FILES)
+    files = (node.data_dir / name for name in _STORE_FILES)
+    return "data_dir" not in node.given and all(map(is_missing, files))
 
 
 def _has_store(directory: Path) -> bool:

@@ -42,6 +42,15 @@ class Variable[T_co]:
     Such a variable configures the gossip engine. Only one process runs the engine, and that
     process's value applies to the whole node.
     """
+    core: bool = False
+    """Whether to pass the value to the core, as the field of `Config` that has the same name.
+
+    Milliseconds are converted to seconds. This option implies `engine`.
+    """
+    standalone_only: bool = False
+    """Whether only a standalone node reads the variable. On a site, it belongs to the project."""
+    plausible_from: int = 100
+    """For a time in milliseconds, a smaller number causes a warning that it may mean seconds."""
 
     @property
     def shown_default(self) -> str:

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from gossip.conf.fields import Variable, variables_of
+from gossip.conf.parsers import AUTO
 from gossip.conf.settings import NodeSettings
 from gossip.core.members.addresses import place
 
@@ -28,16 +29,7 @@ OUR_PREFIXES: Final = ("GOSSIP_", "P2P_")
 """An unknown variable with one of these prefixes causes a warning. Legacy nodes use `P2P_`."""
 CLIENT_VARIABLES: Final = frozenset({"GOSSIP_TOKEN", "GOSSIP_URL"})
 """Variables of `gossipnode.client`, which may be set in the shell that starts a node."""
-STANDALONE_ONLY: Final = frozenset(
-    {
-        *("DATABASE_URL", "DJANGO_SECRET_KEY"),
-        *("DJANGO_SUPERUSER_USERNAME", "DJANGO_SUPERUSER_PASSWORD", "DJANGO_SUPERUSER_EMAIL"),
-    }
-)
-"""Variables that only a standalone node reads.
-
-In the user's own Django project, these variables belong to the project, so the node ignores them.
-"""
+STANDALONE_ONLY: Final = frozenset(each.name for each in VARIABLES if each.standalone_only)
 _STEMS: Final = {variable.name.removeprefix("GOSSIP_"): variable.name for variable in VARIABLES}
 """Maps each name without `GOSSIP_` to the full name. That prefix makes all names look similar."""
 _GUESSES: Final = {
@@ -93,12 +85,12 @@ def advice_for_unknown(name: str) -> str:
 def engine_digests(node: NodeSettings) -> Digests:
     """Return hashes of the settings that all processes of a node should agree on.
 
-    These are the variables declared with `engine=True`. This function does blocking I/O, because it
-    also hashes the files that the settings point to.
+    These are the variables declared with `engine=True` or `core=True`. This function does blocking
+    I/O, because it also hashes the files that the settings point to.
     """
     digests = {}
     for field, variable in FIELDS.items():
-        if variable.engine:
+        if variable.engine or variable.core:
             digests[variable.name] = set(map(_digest, _forms(node, field)))
             # If the setting is a path, hash the file's content too. Skip the client certificate,
             # because it may differ between machines. Also skip missing files, because a web process
@@ -140,7 +132,8 @@ def _forms(node: NodeSettings, field: str) -> Iterator[object]:
         case Mapping():
             yield sorted(value.items())
         case _:
-            yield str(value), getattr(node, f"{field}_given", None)
+            # A number that was set differs from the same number that `auto` stands for.
+            yield str(value), field in node.given if FIELDS[field].default == AUTO else None
 
 
 def _describe(variable: Variable[Any]) -> str:

@@ -77,7 +77,7 @@ def _first_start() -> str:
     node = settings.GOSSIP
     if not node.bootstrap_peers:
         return "bootstraps a new cluster"
-    if node.found_after is None or not node.found_after_given:
+    if node.found_after is None or "found_after" not in node.given:
         return "waits for its bootstrap peers"
     timeout = duration(node.found_after // 1000).removesuffix(" 0 s")
     return f"joins, or bootstraps after {timeout}"

@@ -113,7 +113,8 @@ def log_warnings() -> None:
 async def _lifespan(receive: Receive, send: Send, listener: process.Listener) -> None:
     await receive()
     log_warnings()
-    settings.GOSSIP = dataclasses.replace(settings.GOSSIP, knows_host=settings.GOSSIP.host_given)
+    knows_host = "host" in settings.GOSSIP.given
+    settings.GOSSIP = dataclasses.replace(settings.GOSSIP, knows_host=knows_host)
     runner = Runner(settings.GOSSIP, Role.SIBLING)
     running = asyncio.create_task(runner.run())
     starting = asyncio.create_task(runner.started.wait())

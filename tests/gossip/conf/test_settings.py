@@ -5,6 +5,7 @@ from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
 from gossip import __version__
@@ -19,6 +20,12 @@ from gossip.core.trust.admission_rules import Admission
 
 CWD = Path("/somewhere")
 SECRET_NAMES = sorted(variable.name for variable in VARIABLES if variable.secret)
+NOT_FROM_VARIABLES = {
+    *("node_key", "admission", "lists_only_itself", "limits", "tombstone_look", "news_delay"),
+    *("dial_backoff", "dial_backoff_max", "dial_burst", "dial_rate", "dial_queue"),
+    *("lost_for", "pull_timeout", "pull_longest"),
+}
+"""The fields of the core's `Config` that don't hold the value of a variable."""
 
 
 def settings(**environ: str) -> NodeSettings:
@@ -86,7 +93,17 @@ def test_configured_values_are_passed_to_core_config() -> None:
         GOSSIP_MAX_CLOCK_SKEW="300000",
         GOSSIP_TOMBSTONE_GRACE="3600000",
         GOSSIP_MAX_STATE_BYTES="8000000000",
+        GOSSIP_LEGACY_MAX_STATE_BYTES="20000",
+        GOSSIP_FOUND_AFTER="5000",
+        GOSSIP_TAGS="zone=a",
     ).core("0x1", "0x2")
+    unchanged = {
+        it.name for it in msgspec.structs.fields(core) if getattr(core, it.name) == it.default
+    }
+    assert not (missing := unchanged - NOT_FROM_VARIABLES), (
+        f"No variable changes {sorted(missing)} in Config. Declare the variable with core=True, and"
+        " set it in this test. If the field has no variable, add it to NOT_FROM_VARIABLES."
+    )
     assert core == Config(
         node_id="0x1",
         public_key="0x2",
@@ -110,6 +127,10 @@ def test_configured_values_are_passed_to_core_config() -> None:
         tombstone_grace=3600.0,
         max_state_bytes=8_000_000_000,
         max_state_is_default=False,
+        legacy_state_bytes=20_000,
+        found_after=5.0,
+        found_after_is_set=True,
+        tags={"zone": "a"},
     )
 
 

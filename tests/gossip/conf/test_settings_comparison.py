@@ -34,7 +34,7 @@ def test_comparing_settings_of_two_processes_ignores_harmless_differences(
 
 
 def test_secret_variables_are_excluded_from_digests():
-    assert not [each.name for each in FIELDS.values() if each.engine and each.secret]
+    assert not [each.name for each in FIELDS.values() if (each.engine or each.core) and each.secret]
 
 
 def test_settings_comparison_detects_different_contents_of_keys_file(tmp_path):

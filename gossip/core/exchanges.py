@@ -34,7 +34,7 @@ class Exchanges:
         handover: Handover,
         copies: CopyRequests,
         copy_responder: CopyResponder,
-        posts: UserMessages,
+        user_messages: UserMessages,
         failure_detector: FailureDetector,
         heartbeats: Heartbeats,
         topology: Topology,
@@ -46,7 +46,7 @@ class Exchanges:
         self._handover = handover
         self._copies = copies
         self._copy_responder = copy_responder
-        self._posts = posts
+        self._user_messages = user_messages
         self._failure_detector = failure_detector
         self._heartbeats = heartbeats
         self._topology = topology
@@ -61,7 +61,7 @@ class Exchanges:
         anti_entropy = self._sets[message.about]
         match body:
             case messages.Post():
-                self._posts.receive(link, body)
+                self._user_messages.receive(link, body)
             case Round():
                 self._on_round(link, body)
             case messages.Keep():

@@ -33,7 +33,7 @@ def project(tmp_path: Path) -> Iterator[Project]:
 
 
 @pytest.fixture
-def laptop(project: Project) -> Project:
+def development(project: Project) -> Project:
     project.add({"settings.py": "DEBUG = True"})
     return project
 
@@ -77,33 +77,33 @@ def test_traceback_of_write_without_node_says_how_to_start_one(project: Project)
 # Development
 
 
-def test_traceback_names_file_in_place_of_data_directory(laptop: Project) -> None:
-    laptop.data_dir.parent.mkdir(parents=True, exist_ok=True)
-    laptop.data_dir.write_text("")
-    message = failed_write(laptop)
-    assert f"{laptop.data_dir} is a file, not a directory. Rename" in message
+def test_traceback_names_file_in_place_of_data_directory(development: Project) -> None:
+    development.data_dir.parent.mkdir(parents=True, exist_ok=True)
+    development.data_dir.write_text("")
+    message = failed_write(development)
+    assert f"{development.data_dir} is a file, not a directory. Rename" in message
 
 
-def test_log_says_that_keys_are_gone_after_data_directory_is_deleted(laptop: Project) -> None:
-    with laptop.shell() as shell:
+def test_log_says_that_keys_are_gone_after_data_directory_is_deleted(development: Project) -> None:
+    with development.shell() as shell:
         assert shell("services.set('old', 1).data") == 1
         eventually(lambda: shell("logged"))
-        shutil.rmtree(laptop.data_dir)
+        shutil.rmtree(development.data_dir)
         eventually(lambda: "its keys are gone. The next write" in " ".join(shell("logged")))
         assert "changes from its peers" not in " ".join(shell("logged"))
         assert (shell(WRITE.format(2)), shell("value('old')")) == (2, None)
 
 
-def test_development_reads_return_empty_data_and_create_no_files(laptop: Project) -> None:
-    with laptop.shell() as shell:
+def test_development_reads_return_empty_data_and_create_no_files(development: Project) -> None:
+    with development.shell() as shell:
         assert shell("value('k'), list(services.entries())") == [None, []]
         assert shell("import asyncio\nasyncio.run(services.aget('k'))") is None
         assert shell("logged") == []
-    assert not laptop.data_dir.exists()
+    assert not development.data_dir.exists()
 
 
 def test_development_write_starts_node_without_network_sockets_and_logs_one_line(
-    laptop: Project,
+    development: Project,
 ) -> None:
     write = "services.set('k', 1); print('internet' * any(map(is_internet, range(3, 99))), end='')"
     program = f"""
@@ -119,22 +119,22 @@ def is_internet(descriptor):
 {write}
 """
     for before in [], ["again"]:
-        code, output = laptop.python("-W", "ignore::ResourceWarning", "-c", program)
+        code, output = development.python("-W", "ignore::ResourceWarning", "-c", program)
         *earlier, line = output.splitlines()
         assert (code, earlier) == (0, before), output
-        assert line.startswith(f"event=development_node data_dir={laptop.data_dir} ")
+        assert line.startswith(f"event=development_node data_dir={development.data_dir} ")
         # The node shut down cleanly, so its socket file is gone.
-        assert not (laptop.data_dir / "node.sock").exists()
+        assert not (development.data_dir / "node.sock").exists()
 
 
 def test_two_shells_share_development_node_and_second_takes_over_when_first_exits(
-    laptop: Project,
+    development: Project,
 ) -> None:
-    with laptop.shell() as second:
-        with laptop.shell() as first:
+    with development.shell() as second:
+        with development.shell() as first:
             assert first(WRITE.format(1)) == 1
             assert (second("value('k')"), second(WRITE.format(2))) == (1, 2)
-            assert (first("value('k')"), holder(laptop)) == (2, first.process.pid)
+            assert (first("value('k')"), holder(development)) == (2, first.process.pid)
             first.process.communicate()
         eventually(lambda: not second("services.ready().ready"))
         assert (second("value('k')"), second(WRITE.format(3))) == (2, 3)
@@ -143,8 +143,8 @@ def test_two_shells_share_development_node_and_second_takes_over_when_first_exit
         assert [line.split()[0] for line in second("logged")] == ["event=development_node"]
 
 
-def test_concurrent_first_writes_start_only_one_development_node(laptop: Project) -> None:
-    with laptop.shell() as shell:
+def test_concurrent_first_writes_start_only_one_development_node(development: Project) -> None:
+    with development.shell() as shell:
         written = shell("""
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
@@ -158,18 +158,18 @@ list(ThreadPoolExecutor(8).map(write, range(8)))
 
 
 def test_rungossip_takes_over_development_node_and_applies_own_settings(
-    laptop: Project, tmp_path: Path
+    development: Project, tmp_path: Path
 ) -> None:
-    with laptop.shell() as shell, NodeProcess(free_port(), tmp_path / "peer") as peer:
+    with development.shell() as shell, NodeProcess(free_port(), tmp_path / "peer") as peer:
         shell(WRITE.format(1))
         # Allow the development data to join a cluster.
-        (laptop.data_dir / "development").unlink()
-        laptop.settings["GOSSIP_BOOTSTRAP_PEERS"] = peer.url
-        with laptop:
-            assert holder(laptop) == laptop.pid
+        (development.data_dir / "development").unlink()
+        development.settings["GOSSIP_BOOTSTRAP_PEERS"] = peer.url
+        with development:
+            assert holder(development) == development.pid
             assert shell(WRITE.format(2)) == 2
             eventually(lambda: peer.client.data() == {"k": 2})
-            assert laptop.stop() == 0
+            assert development.stop() == 0
         # The shell has no bootstrap peers, but the node's database now lists another member, so
         # development mode no longer applies and writes fail.
         assert shell("value('k')") == 2
@@ -177,12 +177,12 @@ def test_rungossip_takes_over_development_node_and_applies_own_settings(
 
 
 @pytest.mark.full
-def test_errors_include_pid_of_suspended_shell_that_runs_node(laptop: Project) -> None:
-    with laptop.shell() as first, laptop.shell() as second:
+def test_errors_include_pid_of_suspended_shell_that_runs_node(development: Project) -> None:
+    with development.shell() as first, development.shell() as second:
         first(WRITE.format(1))
         suspend(first.process.pid)
         advice = f"process {first.process.pid} runs this node, and started at"
-        code, output = laptop.fail_to_start()
+        code, output = development.fail_to_start()
         for line in output.splitlines()[-1], second(WRITE.format(2)):
             assert code == 1, line
             assert advice in line, line
@@ -190,9 +190,9 @@ def test_errors_include_pid_of_suspended_shell_that_runs_node(laptop: Project) -
         first.process.send_signal(signal.SIGCONT)
 
 
-def test_write_reports_why_development_node_cannot_start(laptop: Project) -> None:
-    laptop.settings["GOSSIP_CLUSTER_KEYS_FILE"] = "missing.keys"
-    with laptop.shell() as shell:
+def test_write_reports_why_development_node_cannot_start(development: Project) -> None:
+    development.settings["GOSSIP_CLUSTER_KEYS_FILE"] = "missing.keys"
+    with development.shell() as shell:
         error = shell(WRITE.format(1))
     assert error.startswith("Unavailable: the node cannot start: GOSSIP_CLUSTER_KEYS_FILE")
 
@@ -203,54 +203,60 @@ def test_write_reports_why_development_node_cannot_start(laptop: Project) -> Non
         ["GOSSIP_BOOTSTRAP_PEERS=ws://127.0.0.1:{}/ws", "GOSSIP_REDIS_URL=redis://127.0.0.1:{}"]
     ),
 )
-def test_bootstrap_peers_or_redis_disable_development_mode(laptop: Project, variable: str) -> None:
-    laptop.settings |= dict([variable.format(free_port()).split("=")])
-    with laptop.shell() as shell:
+def test_bootstrap_peers_or_redis_disable_development_mode(
+    development: Project, variable: str
+) -> None:
+    development.settings |= dict([variable.format(free_port()).split("=")])
+    with development.shell() as shell:
         assert refuses(shell, "value('k')")
         assert refuses(shell, WRITE.format(1))
 
 
-def test_corrupt_database_raises_instead_of_reading_as_empty(laptop: Project) -> None:
-    laptop.data_dir.mkdir()
-    (laptop.data_dir / "gossip.sqlite3").write_text("not a database" * 100)
-    with laptop.shell() as shell:
+def test_corrupt_database_raises_instead_of_reading_as_empty(development: Project) -> None:
+    development.data_dir.mkdir()
+    (development.data_dir / "gossip.sqlite3").write_text("not a database" * 100)
+    with development.shell() as shell:
         assert refuses(shell, "value('k')")
         assert refuses(shell, WRITE.format(1))
 
 
-def test_development_mode_under_gevent_allows_reads_but_rejects_writes(laptop: Project) -> None:
-    with laptop.shell(green=True) as shell:
+def test_development_mode_under_gevent_allows_reads_but_rejects_writes(
+    development: Project,
+) -> None:
+    with development.shell(green=True) as shell:
         assert shell("value('k')") is None
         assert shell(WRITE.format(1)).startswith("NoEngine: under gevent")
 
 
-def test_write_in_app_config_ready_works_in_development_mode(laptop: Project) -> None:
+def test_write_in_app_config_ready_works_in_development_mode(development: Project) -> None:
     ready = (
         "    def ready(self):\n        from gossip import services\n        services.set('k', 7)"
     )
-    laptop.add({"apps.py": "from django.apps import AppConfig\nclass Shop(AppConfig):"})
-    laptop.add({"apps.py": f"    name = 'shop'\n{ready}"})
+    development.add({"apps.py": "from django.apps import AppConfig\nclass Shop(AppConfig):"})
+    development.add({"apps.py": f"    name = 'shop'\n{ready}"})
     # The `rungossip` process first starts a development node for the write in `ready()`, and then
     # replaces it with the real node.
-    with laptop:
-        assert laptop.client.data() == {"k": 7}
-        assert laptop.stop() == 0
+    with development:
+        assert development.client.data() == {"k": 7}
+        assert development.stop() == 0
 
 
-def test_django_test_environment_does_not_see_or_change_development_data(laptop: Project) -> None:
-    with laptop.shell() as shell:
+def test_django_test_environment_does_not_see_or_change_development_data(
+    development: Project,
+) -> None:
+    with development.shell() as shell:
         shell(WRITE.format(1))
         shell("from django.test import utils\nutils.setup_test_environment()")
         assert (shell("value('k')"), shell(WRITE.format(2))) == (None, 2)
         assert shell("utils.teardown_test_environment()\nvalue('k')") == 1
 
 
-def test_admin_pages_work_in_development_mode_before_first_write(laptop: Project) -> None:
+def test_admin_pages_work_in_development_mode_before_first_write(development: Project) -> None:
     urls = "from django.contrib import admin\nfrom django.urls import path\n"
-    laptop.add(
+    development.add(
         {"settings.py": ADMIN, "urls.py": f"{urls}urlpatterns = [path('', admin.site.urls)]"}
     )
-    with laptop.shell() as shell:
+    with development.shell() as shell:
         pages = shell("""
 from django.contrib.auth.models import User
 from django.core.management import call_command

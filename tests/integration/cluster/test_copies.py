@@ -125,7 +125,7 @@ def test_write_waiting_for_replication_returns_504_with_copy_count_when_node_sto
 
 @pytest.mark.full
 def test_web_process_forwards_copies_option_and_timeout_response(mixed: Mixed) -> None:
-    web, frozen = mixed.scaled.clients[0], mixed.embedded[0]
+    web, frozen = mixed.scaled.clients[0], mixed.single_process[0]
     assert put(web, "web", 1, "all").json["copies"] == 3
     assert {client.read("web").json["data"] for client in mixed.clients} == {1}
     with frozen.paused():

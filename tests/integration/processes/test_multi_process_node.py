@@ -1,4 +1,4 @@
-"""Tests a cluster of one multi-process ("scaled") node and two single-process ("embedded") nodes.
+"""Tests a cluster of one multi-process ("scaled") node and two single-process nodes.
 
 Writes must reach every node, and every web process must serve the same data.
 """
@@ -45,8 +45,8 @@ def test_a_delete_reaches_every_process_and_the_other_nodes(mixed: Mixed) -> Non
     assert first.delete("gone").status == 200
     for client in others:
         assert client.read("gone").status == 404
-    embedded = mixed.embedded[0].client
-    eventually(lambda: "gone" in embedded.state() and embedded.read("gone").status == 404)
+    single = mixed.single_process[0].client
+    eventually(lambda: "gone" in single.state() and single.read("gone").status == 404)
 
 
 @pytest.mark.full

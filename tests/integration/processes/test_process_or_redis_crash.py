@@ -21,7 +21,7 @@ def test_the_standby_replaces_a_killed_worker_and_the_node_stays_a_member(mixed:
         active.kill()
         mixed.scaled.wait_for_active(active)
         load.wait_for_more()
-        for node in mixed.embedded:
+        for node in mixed.single_process:
             # Peers may suspect the node during the takeover, but must not mark it as lost.
             assert node.client.statuses()[node_id] in {"active", "suspected"}
         mixed.wait_whole()
@@ -53,7 +53,7 @@ def test_a_stopping_worker_hands_over_and_the_node_stays_active(mixed: Mixed) ->
         assert active.stop() == 0
         mixed.scaled.wait_for_active(active)
         load.wait_for_more()
-        for node in mixed.embedded:
+        for node in mixed.single_process:
             assert node.client.statuses()[node_id] == "active"
         mixed.wait_whole()
 
@@ -63,7 +63,7 @@ def test_a_node_stays_a_member_when_a_web_process_is_killed(mixed: Mixed) -> Non
     with audited(mixed), written_to(mixed) as load:
         mixed.scaled.web[0].kill()
         load.wait_for_more()
-        for node in mixed.embedded:
+        for node in mixed.single_process:
             assert node.client.statuses()[node_id] in {"active", "suspected"}
         mixed.revive()
 

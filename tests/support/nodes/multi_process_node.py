@@ -151,7 +151,7 @@ class Mixed:
     def __init__(self, directory: Path, settings: Mapping[str, str]) -> None:
         self.scaled = ScaledNode(directory / "scaled", web=3, workers=2, settings=settings)
         settings = {**settings, "GOSSIP_BOOTSTRAP_PEERS": self.scaled.url}
-        self.embedded = [
+        self.single_process = [
             NodeProcess(port, directory / f"node-{port}", settings=settings)
             for port in free_ports(2)
         ]
@@ -159,7 +159,7 @@ class Mixed:
     @property
     def clients(self) -> list[Client]:
         """One HTTP client for each process that serves HTTP."""
-        return [*self.scaled.clients, *(node.client for node in self.embedded)]
+        return [*self.scaled.clients, *(node.client for node in self.single_process)]
 
     def wait_whole(self) -> None:
         """Wait until every process lists the two other nodes as active."""
@@ -170,7 +170,7 @@ class Mixed:
                 statuses = client.statuses()
                 active = {name for name, status in statuses.items() if status == "active"}
                 assert ids - {client.node_id()} <= active, (client.port, statuses)
-            return len(ids) == 1 + len(self.embedded)
+            return len(ids) == 1 + len(self.single_process)
 
         eventually(whole)
 
@@ -182,18 +182,18 @@ class Mixed:
         """Start or resume all processes, and wait until they form one cluster."""
         if not self.scaled.redis.is_running:
             self.scaled.redis.start()
-        for process in (*self.scaled.workers, *self.scaled.web, *self.embedded):
+        for process in (*self.scaled.workers, *self.scaled.web, *self.single_process):
             if process.is_running:
                 # A failed test may have left the process paused.
                 process.resume()
             else:
                 process.start()
         self.scaled.wait_ready()
-        for node in self.embedded:
+        for node in self.single_process:
             node.wait_ready()
         self.wait_whole()
 
     def kill(self) -> None:
         self.scaled.kill()
-        for node in self.embedded:
+        for node in self.single_process:
             node.kill()

@@ -10,7 +10,7 @@ from typing import Final
 from django.http import HttpRequest
 from rest_framework.exceptions import ParseError
 
-from gossip.core.helpers.spelling import closest_match, suggestion
+from gossip.core.helpers.spelling import closest_match
 
 ACCEPTED_BY: Final = {
     "ttl": "the query of `PUT`, or the body of `POST`",
@@ -21,6 +21,21 @@ ACCEPTED_BY: Final = {
     "limit": "the query of `GET /gossip/data`, `/gossip/state` and `/gossip/history`",
 }
 """Maps common options of the data endpoints to the requests that accept them, for error messages.
+"""
+_SYNONYMS: Final = {
+    "ttl": {"expiresat", "expiresin", "expires", "expire", "expiry", "expiration", "lifetime"},
+    "ifVersion": {"version", "expectedversion", "cas", "ifmatch", "ifnonematch", "ifabsent"},
+    "copies": {"copy", "replicas"},
+    "prefix": {"prefixes", "keyprefix", "startswith", "topic", "topics"},
+    "after": {"startafter", "cursor"},
+    "limit": {"pagesize", "perpage"},
+    "status": {"statuses", "state"},
+    "types": {"kind", "kinds", "event", "events"},
+    "kind": {"type", "types"},
+    "delete": {"deleted"},
+}
+"""Maps each of our option names to its synonyms in other key-value stores or in our other
+endpoints.
 """
 _WRITE_OPTIONS: Final = ("ttl", "ifVersion", "copies")
 _LISTS: Final = ("tag",)
@@ -49,5 +64,12 @@ def check(request: HttpRequest, known: Collection[str], *, checks_data_options: 
             raise ParseError(f"{refusal}. It belongs in {ACCEPTED_BY[name]}")
         if hint := suggestion(name, known):
             raise ParseError(refusal + hint)
-        if writes and (right := closest_match(name, _WRITE_OPTIONS)):
+        if writes and (right := closest_match(name, _WRITE_OPTIONS, _SYNONYMS)):
             raise ParseError(f"{refusal}. `{right}` belongs in {ACCEPTED_BY[right]}")
+
+
+def suggestion(name: str, known: Collection[str]) -> str:
+    """Return a "did you mean" suffix for an error message, or "" if no known name is similar."""
+    right = closest_match(name, known, _SYNONYMS)
+    unit = ", in seconds from now" if right == "ttl" else ""
+    return f": did you mean `{right}`{unit}?" if right else ""

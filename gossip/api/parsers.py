@@ -21,8 +21,8 @@ from django.http import HttpRequest, UnreadablePostError
 from rest_framework.exceptions import ParseError, UnsupportedMediaType
 
 from gossip.api.exceptions import BodyTooLarge, CompressedBody
+from gossip.api.options import suggestion
 from gossip.api.throttling import pace_write
-from gossip.core.helpers.spelling import suggestion
 from gossip.core.replica.canonical_json import depth_exceeds, refuse_repeated_names
 from gossip.core.replica.entries import MAX_VERSION
 from gossip.services import LIMITS, Absent, All, AtVersion, OneOf, Present, Simple

@@ -1,26 +1,9 @@
-"""Suggestions for misspelled option and field names: "did you mean …?"."""
+"""Finds the name that was probably meant by a misspelled option or field."""
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from typing import Final
 
-_SYNONYMS: Final = {
-    "ttl": {"expiresat", "expiresin", "expires", "expire", "expiry", "expiration", "lifetime"},
-    "expiresAt": {"ttl", "expiresin", "expires", "expire", "expiry", "expiration", "lifetime"},
-    "ifVersion": {"version", "expectedversion", "cas", "ifmatch", "ifnonematch", "ifabsent"},
-    "copies": {"copy", "replicas"},
-    "prefix": {"prefixes", "keyprefix", "startswith", "topic", "topics"},
-    "after": {"startafter", "cursor"},
-    "limit": {"pagesize", "perpage"},
-    "status": {"statuses", "state"},
-    "types": {"kind", "kinds", "event", "events"},
-    "kind": {"type", "types"},
-    "delete": {"deleted"},
-}
-"""Maps each of our option names to its synonyms in other key-value stores or in our other
-endpoints. The synonyms are written in the normalized form that `_folded` returns.
-"""
-_UNITS: Final = {"ttl": ", in seconds from now", "expiresAt": ", in milliseconds since 1970"}
 _SHORT_NAME_LENGTH: Final = 3
 """Names of up to this length are matched more strictly, because a single changed letter often gives
 an unrelated word, such as `tab` for `tag`."""
@@ -28,22 +11,18 @@ an unrelated word, such as `tab` for `tag`."""
 _subscript = re.compile(r"[\[.:]").split
 
 
-def closest_match(name: str, known: Collection[str]) -> str | None:
+def closest_match(
+    name: str, known: Collection[str], synonyms: Mapping[str, set[str]]
+) -> str | None:
     """Return the known name that `name` resembles, or None.
 
     The names may differ in case, in `_` and `-`, or by a subscript (`tag[]`), a plural or one typo.
-    Synonyms also match.
+    `synonyms` maps known names to other words that match, in lower case and without `_` or `-`.
     """
     given = _folded(name)
-    same = (each for each in known if given == each.lower() or given in _SYNONYMS.get(each, ()))
+    same = (each for each in known if given == each.lower() or given in synonyms.get(each, ()))
     typos = (each for each in known if _is_typo(given, each.lower()))
     return next(same, None) or next(typos, None)
-
-
-def suggestion(name: str, known: Collection[str]) -> str:
-    """Return a "did you mean" suffix for an error message, or "" if no known name is similar."""
-    right = closest_match(name, known)
-    return f": did you mean `{right}`{_UNITS.get(right, '')}?" if right else ""
 
 
 def _folded(name: str) -> str:

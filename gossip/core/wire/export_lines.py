@@ -12,7 +12,7 @@ import msgspec
 
 from gossip.core.errors import EntryFault
 from gossip.core.fields import MALFORMED, WireEntry
-from gossip.core.helpers.spelling import closest_match, suggestion
+from gossip.core.helpers.spelling import closest_match
 from gossip.core.limits import Limits
 from gossip.core.replica.canonical_json import exact, refuse_repeated_names
 from gossip.core.replica.entries import Entry
@@ -24,6 +24,9 @@ MAX_UNKNOWN_FIELDS: Final = 16
 NO_VALUE: Final = "it has neither `value` nor `deleted`"
 
 _KNOWN: Final = frozenset(FIELDS)
+_SYNONYMS: Final = {
+    "expiresAt": {"ttl", "expiresin", "expires", "expire", "expiry", "expiration", "lifetime"},
+}
 _decode_members = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
@@ -59,6 +62,9 @@ def check_names(names: Collection[str], *, strict: bool = False) -> None:
     """
     others = [name for name in names if name not in _KNOWN]
     for count, name in enumerate(others):
-        if strict or count == MAX_UNKNOWN_FIELDS or closest_match(name, FIELDS):
-            problem = f"`{name[:40]}` isn't a field of an entry{suggestion(name, FIELDS)}"
+        problem = f"`{name[:40]}` isn't a field of an entry"
+        if right := closest_match(name, FIELDS, _SYNONYMS):
+            unit = ", in milliseconds since 1970" if right == "expiresAt" else ""
+            raise EntryFault("entry", f"{problem}: did you mean `{right}`{unit}?")
+        if strict or count == MAX_UNKNOWN_FIELDS:
             raise EntryFault("entry", problem)

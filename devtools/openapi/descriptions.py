@@ -1,4 +1,4 @@
-"""Describes operations, and the response fields whose serializers have little or no `help_text`.
+"""Describes operations, and the response fields that have no `help_text` in their serializers.
 
 The examples continue those of `docs/reference/http.md`. A test runs them after that page's
 examples, in the order in which they appear here.
@@ -325,10 +325,6 @@ DESCRIPTIONS: Final = {
         "apiEndpoint": ("The base URL of the member's HTTP API"),
         "gossipEndpoint": ("The WebSocket URL that other nodes connect to"),
         "lastSeen": ("When this node last heard from the member"),
-        "encryption": (
-            "How the connection to the member is encrypted: `keys` (with a cluster key), `tls`"
-            " or `none`. Absent if there is no direct connection"
-        ),
         "publicKey": "The member's public key",
         "status": "The member's status",
         "region": "The member's GOSSIP_REGION setting",
@@ -362,7 +358,6 @@ DESCRIPTIONS: Final = {
         "gossip": ("A selection of the statistics at `/gossip/stats`"),
         "reasons": ("The current problems. Open `/help` on the node to see what each one means"),
     },
-    "PeerCounts": {"total": "The number of other members, without lost members"},
     "Record": {
         "number": ("To get the next page, pass the number of the last record as `before`"),
         "subject": ("In a record about a member, the member's ID"),
@@ -380,51 +375,18 @@ DESCRIPTIONS: Final = {
             " doesn't respond"
         ),
     },
-    "Stats": {
-        "totalPeers": ("The number of other members, without lost members"),
-        "gossipRounds": ("How many times the node has compared its data with its peers"),
-        "lastGossipTime": ("When the last gossip round ran, or `null` before the first one"),
-        "keys": ("The number of keys, not counting deleted ones"),
-        "links": ("Open connections to other nodes"),
-        "stateBytes": (
-            "The estimated size of the data in memory. It includes deleted keys, which have a"
-            " separate allowance, so use the metric `gossip_quota_used_ratio` to see how full"
-            " the quota is"
-        ),
-        "writes": ("Writes and deletes that this node accepted from its own clients"),
-        "writesRefused": ("Writes and deletes that this node rejected from its own clients"),
-        "entriesApplied": "Updates received from other nodes that were new",
-        "entriesStale": "Updates received from other nodes that were already known or outdated",
-        "duplicates": "Duplicate protocol messages received",
-        "pulls": (
-            "Syncs that this node started because its data or its members differed from a peer's"
-        ),
-        "pagesServed": "Pages of data that this node sent to peers",
-        "tombstonesDropped": "Old records of deleted keys that were discarded",
-        "probesFailed": "Health checks that a member didn't answer",
-        "refutations": "Times that this node corrected a report that it was down",
-        "selfDoubt": (
-            "A score from 0 (normal) to 8 that rises when this node itself seems to be slow. A"
-            " higher score makes it wait longer before it suspects other members"
-        ),
-        "answerTimeout": (
-            "How long a member currently has to answer a health check, in milliseconds"
-        ),
-        "watchers": "Clients that are watching for changes",
-        "watchersRefused": "Clients that tried to watch for changes and were rejected",
-        "watchersDropped": "Watching clients that were disconnected for reading too slowly",
-        "postsForwarded": "Application messages forwarded to other nodes",
-        "gaps": "The number of times that some application messages may have been lost",
-    },
 }
 """The descriptions by schema component and field."""
 
 
 def describe_fields(result: dict[str, Any], **_kwargs: Any) -> dict[str, Any]:
-    """A postprocessing hook that adds `DESCRIPTIONS` to the document."""
+    """A postprocessing hook that adds `DESCRIPTIONS` to the document, but replaces no text."""
     for component, fields in DESCRIPTIONS.items():
         for name, description in fields.items():
-            result["components"]["schemas"][component]["properties"][name]["description"] = (
-                description
-            )
+            field = result["components"]["schemas"][component]["properties"][name]
+            if field.setdefault("description", description) != description:
+                raise ValueError(
+                    f"{component}.{name} is described both by its serializer and in DESCRIPTIONS."
+                    " Remove it from DESCRIPTIONS in devtools/openapi/descriptions.py."
+                )
     return result

@@ -15,6 +15,7 @@ from gossip import services
 from gossip.admin import live
 from gossip.admin.members import may_forget, member_details
 from gossip.admin.read_only import ReadOnlyAdmin, badge, fieldset, with_note
+from gossip.api import statistics
 from gossip.core.health import Problem, kind_of
 from gossip.core.stats import Overview
 from gossip.dashboard import facts, rows, summaries, texts
@@ -53,7 +54,7 @@ class NodeAdmin(ReadOnlyAdmin):
         shown = {fact.setting for fact in gossip}
         others = [fact for fact in facts.configuration() if fact.setting not in shown]
         refused = [(it["words"], with_note(it["count"], it["reason"])) for it in facts.refused(now)]
-        counters = facts.counters(now, services.watch_counts().watching)
+        counters = facts.counters(now, statistics.read(now))
         if Problem.WORKER in now.problems:
             # The counters are the last ones that the worker reported, and may be very old.
             counters = {}

@@ -8,6 +8,6 @@ its own server runs the views behind the site's middleware.
   (who may read and write), `scopes` (which keys a token may use), `policies` and `authentication`
   (the project's `REST_FRAMEWORK` setting).
 - Input: `requests`, `uploads`, `throttling`, `options`, `parsers`, `batches`.
-- Output: `serializers`, `responses`, `exceptions`, `metrics`, `schema` (OpenAPI).
+- Output: `serializers`, `responses`, `exceptions`, `statistics`, `metrics`, `schema` (OpenAPI).
 - Server-sent events: `events` (changes to keys and members), `messages` (application messages).
 """

@@ -12,18 +12,20 @@ import re
 from collections.abc import Callable
 from functools import cached_property
 from operator import attrgetter
-from typing import Any, Final, NamedTuple, get_args
+from typing import Any, Final, get_args
 
 import msgspec
 from rest_framework import serializers
 from rest_framework.request import Request
 
+from gossip.api import statistics
 from gossip.api.events import HEARTBEAT
 from gossip.api.responses import iso
+from gossip.api.statistics import camel_case
 from gossip.core.health import Problem
 from gossip.core.roster.member import Status
-from gossip.core.stats import COUNTERS, Encryption, MemberView, Overview, camel_case
-from gossip.services import SAMPLE, ChangeKind, Health, PeerCounts, Record, WatchCounts
+from gossip.core.stats import Encryption, MemberView, Overview
+from gossip.services import SAMPLE, ChangeKind, Health, PeerCounts, Record
 
 MAX_DIGITS: Final = 18
 HISTORY_DEFAULT_LIMIT: Final = 100
@@ -37,6 +39,7 @@ The node records its statistics once a minute, so this is enough for one day of 
 MEMBER_STATUSES: Final = tuple(map(str, Status))
 HEALTH_STATUSES: Final = ("healthy", "degraded", "isolated")
 FORMATS: Final = ("json", "prometheus")
+_TOTAL_PEERS: Final = "The number of other members, without lost members"
 
 
 class TimeField(serializers.DateTimeField):
@@ -51,6 +54,13 @@ class CountField(serializers.IntegerField):
 
     def __init__(self, **kwargs: Any) -> None:
         super().__init__(min_value=0, **kwargs)
+
+
+class MillisecondsField(serializers.IntegerField):
+    """Renders a duration in seconds as whole milliseconds."""
+
+    def to_representation(self, value: float) -> int:
+        return round(value * 1000)
 
 
 class RawObjectField(serializers.DictField):
@@ -285,7 +295,10 @@ class PeerSerializer(ObjectSerializer[MemberView]):
     encryption = serializers.ChoiceField(
         get_args(Encryption),
         required=False,
-        help_text="How this node's connection to the member is encrypted, if they are connected",
+        help_text=(
+            "How the connection to the member is encrypted: `keys` (with a cluster key), `tls`"
+            " or `none`. Absent if there is no direct connection"
+        ),
     )
 
 
@@ -326,54 +339,37 @@ class RecordSerializer(ObjectSerializer[Record]):
         return {name: value for name, value in data.items() if name not in unused}
 
 
-class StatsSource(NamedTuple):
-    """The data that `StatsSerializer` renders."""
-
-    overview: Overview
-    peers: PeerCounts
-    watchers: WatchCounts
-
-
-class StatsSerializer(ObjectSerializer[StatsSource]):
+class StatsSerializer(serializers.Serializer[dict[str, Any]]):
     """The node's statistics. The first seven fields are the ones that legacy nodes also report."""
 
-    totalPeers = CountField(source="peers.total")
-    activePeers = CountField(source="peers.active")
-    suspectedPeers = CountField(source="peers.suspected")
-    messagesSent = CountField(source="overview.stats.messages_sent")
-    messagesReceived = CountField(source="overview.stats.messages_received")
-    gossipRounds = CountField(source="overview.stats.gossip_rounds")
-    lastGossipTime = TimeField(source="overview.stats.last_gossip_time", allow_null=True)
-    selfDoubt = CountField(source="overview.self_doubt")
-    answerTimeout = serializers.SerializerMethodField(
-        "answer_timeout", help_text="The current probe timeout in milliseconds"
-    )
-    keys = CountField(source="overview.live")
-    links = CountField(source="overview.links")
-    watchers = CountField(source="watchers.watching")
-    watchersRefused = CountField(source="watchers.refused")
-    watchersDropped = CountField(source="watchers.dropped")
-    refused = serializers.SerializerMethodField("by_reason", help_text="Rejected input by reason")
-    stateBytes = CountField(
-        source="overview.state_bytes",
-        help_text="Estimated memory use of the data, including tombstones",
-    )
-    maxStateBytes = CountField(
-        source="overview.max_state_bytes", help_text="The effective storage quota in bytes"
-    )
+    totalPeers = CountField(source="listed", help_text=_TOTAL_PEERS)
+    activePeers = CountField(source="active")
+    suspectedPeers = CountField(source="suspected")
 
     def get_fields(self) -> dict[str, Any]:
-        """Add a field for each counter. Counters that are declared above keep their position."""
         return super().get_fields() | {
-            camel_case(name): CountField(source=f"overview.stats.{name}", help_text=label.text)
-            for name, label in COUNTERS.items()
+            camel_case(name): _field_of(name) for name in statistics.IN_JSON
         }
 
-    def answer_timeout(self, counters: StatsSource) -> int:
-        return round(counters.overview.answer_timeout * 1000)
 
-    def by_reason(self, counters: StatsSource) -> dict[str, int]:
-        return dict(sorted(counters.overview.stats.refused.items()))
+def _field_of(name: str) -> Any:
+    """Return the serializer field of a declared statistic."""
+    statistic = statistics.STATISTICS[name]
+    # DRF rejects a `source` that is the same as the name of the field.
+    source = None if name == camel_case(name) else name
+    options: dict[str, Any] = {"source": source, "help_text": statistic.text}
+    match statistic:
+        case statistics.Timestamp():
+            return TimeField(allow_null=True, **options)
+        case statistics.Duration():
+            options["help_text"] += ", in milliseconds"
+            return MillisecondsField(read_only=True, **options)
+        case statistics.CounterByReason():
+            return serializers.DictField(
+                child=serializers.IntegerField(), read_only=True, **options
+            )
+        case _:
+            return CountField(**options)
 
 
 class OldStatsSerializer(serializers.Serializer[dict[str, Any]]):
@@ -388,7 +384,7 @@ class OldStatsSerializer(serializers.Serializer[dict[str, Any]]):
 class PeerCountsSerializer(ObjectSerializer[PeerCounts]):
     """The number of other members, not counting lost members."""
 
-    total = CountField()
+    total = CountField(help_text=_TOTAL_PEERS)
     active = CountField()
     suspected = CountField()
 

@@ -1,12 +1,12 @@
 """Formats this node's data status, quota, settings and counters for the status page."""
 
-from collections import defaultdict
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, get_args
 
 from django.conf import settings
 
+from gossip.api.statistics import ON_PAGE, Counter, Duration, Group, camel_case
 from gossip.core.health import Problem
-from gossip.core.stats import COUNTERS, MemberView, Overview, camel_case
+from gossip.core.stats import MemberView, Overview
 from gossip.dashboard import texts
 from gossip.dashboard.rows import duration, size
 from gossip.utils.socket_owner import can_identify_users
@@ -106,22 +106,21 @@ def _local(everyone: str) -> str:
     return "its own user and root, on this machine"
 
 
-def counters(now: Overview, watching: int) -> dict[str, list[CounterRow]]:
-    """Return the rows of the Counters view by group, with gauges before cumulative counters."""
-    groups = defaultdict[str, list[CounterRow]](list)
-    for group, name, text, value in (
-        ("Data", "watchers", "Watchers now", watching),
-        ("Connections", "links", "Connections open now", now.links),
-        ("Failure detection", "selfDoubt", "Local health score, 0 (best) to 8", now.self_doubt),
-        ("Failure detection", "answerTimeout", "Probe timeout, ms", now.answer_timeout * 1000),
-    ):
-        groups[group].append(CounterRow(name, text, f"{value:,.0f}"))
+def counters(now: Overview, values: dict[str, Any]) -> dict[str, list[CounterRow]]:
+    """Return the rows of the Counters view by group, with gauges before cumulative counters.
+
+    `values` is the result of `gossip.api.statistics.read`.
+    """
+    groups: dict[Any, list[CounterRow]] = {group: [] for group in get_args(Group)}
     seconds = max(1.0, (now.me.last_seen - now.started) / 1000)
-    for name, (group, text) in COUNTERS.items():
-        value = getattr(now.stats, name)
-        rate = f"{value / seconds:,.1f}/s" if value / seconds >= 0.05 else ""
-        groups[group].append(CounterRow(camel_case(name), text, f"{value:,}", rate))
-    return dict(groups)
+    for name, statistic in sorted(ON_PAGE.items(), key=lambda item: isinstance(item[1], Counter)):
+        label, value, rate = statistic.text.partition(". ")[0], values[name], ""
+        if isinstance(statistic, Duration):
+            label, value = f"{label}, ms", round(value * 1000)
+        elif isinstance(statistic, Counter) and value / seconds >= 0.05:
+            rate = f"{value / seconds:,.1f}/s"
+        groups[statistic.group].append(CounterRow(camel_case(name), label, f"{value:,}", rate))
+    return groups
 
 
 def refused(now: Overview) -> list[dict[str, Any]]:

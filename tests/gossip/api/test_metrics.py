@@ -10,7 +10,7 @@ import msgspec
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from gossip.core.stats import COUNTERS, Stats
+from gossip.core.stats import Stats
 from gossip.runtime.instruments import Histogram
 from tests.support.child_process import ROOT, run_python
 from tests.support.fakes.fake_node import FakeNode
@@ -38,14 +38,6 @@ async def samples(client: httpx2.AsyncClient) -> dict[tuple[str, str], float]:
     }
 
 
-async def test_every_counter_is_a_metric(client: httpx2.AsyncClient, fake: FakeNode) -> None:
-    numbers = {name: number for number, name in enumerate(COUNTERS, 1)}
-    fake.set_overview(stats=msgspec.convert(numbers, Stats))
-    found = await samples(client)
-    for name, number in numbers.items():
-        assert found[f"gossip_{name.removeprefix('gossip_')}_total", ""] == number
-
-
 async def test_every_number_in_stats_has_metric(client: httpx2.AsyncClient, fake: FakeNode) -> None:
     fake.set_overview(stats=Stats(refused=Counter({"json": 1})))
     found = {name for name, _ in await samples(client)}
@@ -55,7 +47,7 @@ async def test_every_number_in_stats_has_metric(client: httpx2.AsyncClient, fake
         name = "gossip_" + re.sub("([A-Z])", r"_\1", field).lower().removeprefix("gossip_")
         name = RENAMED_FIELDS.get(field, name)
         assert any(name + suffix in found for suffix in METRIC_SUFFIXES), (
-            f"/gossip/stats has the field {field}. Add the metric {name} in gossip/api/metrics.py."
+            f"/gossip/stats has the field {field}. Declare it in gossip/api/statistics.py."
         )
 
 

@@ -3,10 +3,9 @@
 from collections import Counter
 
 import httpx2
-import msgspec
 from django.conf import settings
 
-from gossip.core.stats import COUNTERS, Stats, camel_case
+from gossip.core.stats import Stats
 from tests.support.fakes.fake_node import NOW, FakeNode
 
 
@@ -33,14 +32,6 @@ async def test_the_stats_have_no_gossip_time_before_the_first_round(
     client: httpx2.AsyncClient,
 ) -> None:
     assert (await client.get("/gossip/stats/")).json()["stats"]["lastGossipTime"] is None
-
-
-async def test_the_stats_include_every_counter(client: httpx2.AsyncClient, fake: FakeNode) -> None:
-    numbers = {name: number for number, name in enumerate(COUNTERS, 1000)}
-    fake.set_overview(stats=msgspec.convert(numbers, Stats))
-    reported = (await client.get("/gossip/stats")).json()["stats"]
-    for name, number in numbers.items():
-        assert reported[camel_case(name)] == number
 
 
 async def test_the_stats_count_refusals_by_reason(

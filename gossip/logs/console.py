@@ -3,8 +3,7 @@
 Each event is one line, with the local time, the level and a sentence. `configuration` chooses
 between this format and logfmt.
 
-Unlike logfmt, this format leaves out an event whose field `caused_by` names another event. It also
-leaves out a line about Redis if another part of the node has just logged exactly the same text.
+Unlike logfmt, this format leaves out an event whose field `caused_by` names another event.
 """
 
 import logging
@@ -13,7 +12,6 @@ from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime, tzinfo
 from pathlib import Path
-from time import monotonic
 from typing import Final
 from zoneinfo import ZoneInfo
 
@@ -24,8 +22,6 @@ from gossip.texts.escaping import in_line
 
 MAX_NAMES: Final = 2_000
 """The number of members whose names are remembered, which is twice the size of a full cluster."""
-REPEAT_AFTER: Final = 30.0
-"""Seconds after which a line about Redis is shown again, even if its text is the same."""
 _ONLY_FOR_DEBUGGING: Final = {"node", "database", "running_as_worker", "lease_taken"}
 """Routine startup events, which are shown only at the level `debug`."""
 _DIM: Final = "2"
@@ -44,10 +40,6 @@ class ConsoleHandler(logging.Handler):
         self._zone = _local_zone()
         self._names: dict[object, str] = {}
         """The names of members by their IDs. Some events have only the ID of a member."""
-        self._last_report, self._reported_at = "", 0.0
-        """The last line about Redis that was shown, and the monotonic time at which it was."""
-        self._reporters: set[str] = set()
-        """The events that have had the text of `_last_report` since then, including the first."""
         self.shown: set[str] = set()
         """The events that were shown since `gossip.host.status_messages` last replaced this set."""
         STDERR.describe_dropped = self._describe_dropped
@@ -58,8 +50,6 @@ class ConsoleHandler(logging.Handler):
             fields = getattr(record, NAME, {})
             event, text = fields.get("event", ""), self.format(record)
             is_news = event not in _ONLY_FOR_DEBUGGING and "caused_by" not in fields
-            if "redis" in fields:
-                is_news = self._is_first_report(event, describe(fields))
             if event == "listening":
                 # A browser can't open the address that stands for all interfaces.
                 link = describe(fields).replace("//0.0.0.0:", "//127.0.0.1:")
@@ -92,14 +82,6 @@ class ConsoleHandler(logging.Handler):
         """Write a line that isn't an event, and that other handlers therefore don't receive."""
         if logging.getLogger(NAME).isEnabledFor(level):
             STDERR.write_escaped(f"{self._line(logging.getLevelName(level), text, label)}\n")
-
-    def _is_first_report(self, event: str, text: str) -> bool:
-        """Record a line about Redis. Return False if another event has just had the same text."""
-        is_recent = monotonic() - self._reported_at < REPEAT_AFTER
-        if text != self._last_report or event in self._reporters or not is_recent:
-            self._last_report, self._reported_at, self._reporters = text, monotonic(), set()
-        self._reporters.add(event)
-        return len(self._reporters) == 1
 
     def _line(self, level: str, text: str, label: str = "") -> str:
         parts = [

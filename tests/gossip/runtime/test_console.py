@@ -131,6 +131,16 @@ def test_overlapping_redis_outages_are_shown_once():
     assert shown == [f"{REFUSED} [lease_failing]", "INFO    Redis is responding again."]
 
 
+def test_redis_outage_is_shown_once_although_two_parts_log_same_event():
+    # A `rungossip` that has become the worker both reads and writes the cached status.
+    shown = lines(
+        f"{REDIS_USERS}reader = RedisOutage('view', settings)\n"
+        "for each in reader, view: each.fail(error)\n"
+        "for each in reader, view: each.recover()"
+    )
+    assert shown == [f"{REFUSED} [view_failing]", "INFO    Redis is responding again."]
+
+
 def test_lasting_redis_error_does_not_hide_different_one():
     first, second = lines(f"{REDIS_USERS}layer.fail(OSError('NoPermission')); lease.fail(error)")
     assert "(permission denied)" in first
@@ -139,10 +149,10 @@ def test_lasting_redis_error_does_not_hide_different_one():
 
 def test_same_redis_error_is_shown_again_after_thirty_seconds():
     shown = lines(
-        f"{REDIS_USERS}from gossip.logs import console\n"
-        "console.monotonic = lambda: 100; layer.fail(error)\n"
-        "console.monotonic = lambda: 129; view.fail(error)\n"
-        "console.monotonic = lambda: 131; lease.fail(error)"
+        f"{REDIS_USERS}from gossip.host.redis import outage\n"
+        "outage.monotonic = lambda: 100; layer.fail(error)\n"
+        "outage.monotonic = lambda: 129; view.fail(error)\n"
+        "outage.monotonic = lambda: 131; lease.fail(error)"
     )
     assert shown == [f"{REFUSED} [layer_failing]", f"{REFUSED} [lease_failing]"]
 

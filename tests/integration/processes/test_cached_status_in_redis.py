@@ -149,7 +149,7 @@ def test_redis_failure_loses_no_writes_and_fails_no_requests(
                 request_until_logged("view_failing", "lease_failing")
         if trouble != "emptied":
             request_until_logged("view_recovered", "lease_recovered")
-            assert worker.output.read_text().count("view_failing") == 1
+            assert worker.output.read_text().count("event=view_failing") == 1
         eventually(lambda: node.cached_status()["overview"]["live"] == len(written))
 
         worker.kill()

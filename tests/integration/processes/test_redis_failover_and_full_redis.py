@@ -54,7 +54,7 @@ def test_node_keeps_working_when_redis_is_full_and_logs_once(node: ScaledNode) -
         eventually(lambda: "lease_recovered" in active.output.read_text())
         assert node.active is active
         said = active.output.read_text()
-        assert said.count("lease_failing") == said.count("lease_recovered") == 1
+        assert said.count("event=lease_failing") == said.count("event=lease_recovered") == 1
         assert "maxmemory" in said
 
 

@@ -51,6 +51,21 @@ async def test_warning_says_writes_work_only_while_process_runs_node():
     assert "Writes fail" in (await warning_for(RedisConnectionError()))["detail"]
 
 
+def test_repeated_reports_name_first_report_as_cause(monkeypatch):
+    monkeypatch.setattr("gossip.host.redis.outage._recent", {}, raising=False)
+    settings = load({"GOSSIP_REDIS_URL": "redis://db"}, Path("/"))
+    reader, lease, writer = (RedisOutage(name, settings) for name in ("view", "lease", "view"))
+    with capture_logs() as logged:
+        for _ in range(2):
+            reader.fail(ConnectionRefusedError(111, "Connection refused"))
+            lease.fail(RedisConnectionError("Connection closed by server."))
+            writer.fail(ConnectionRefusedError(111, "Connection refused"))
+            for each in reader, lease, writer:
+                each.recover()
+    causes = [None, None, "view_failing", None, "view_recovered", "view_recovered"]
+    assert [each.get("caused_by") for each in logged] == causes * 2
+
+
 async def test_configured_passwords_are_hidden():
     url = "rediss+sentinel://:a%2Cb%5Cc@db/main?sentinel_password=a%2Cb%5Cc-too&ssl_password=pem"
     text = r"No master found: a,b\c and 'a,b\\c' and a,b\c-too and pem"

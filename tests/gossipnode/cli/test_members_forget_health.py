@@ -3,6 +3,7 @@
 import json
 import re
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 
@@ -88,3 +89,14 @@ def test_forget_accepts_address_shown_in_health_output(tmp_path: Path) -> None:
         eventually(lambda: first.client.statuses()[gone] == "lost")
         [address] = re.findall(r"lost: (\S+) since", script("health").output)
         assert script("forget", address) == Ended(0, f"forgot {gone}\n")
+
+
+@pytest.mark.parametrize("name", ["node2", ""])
+def test_forget_shows_name_or_address_on_terminal(tmp_path: Path, name: str) -> None:
+    settings = {"GOSSIP_CLEANUP_TIMEOUT": "1000", "GOSSIP_NODE_NAME": name}
+    with Cluster(tmp_path, 2, settings=settings) as (first, second):
+        script, gone = Script(url(first), tmp_path), second.client.node_id()
+        second.kill()
+        eventually(lambda: first.client.statuses()[gone] == "lost")
+        shown = on_terminal(script.environment, "forget", "--lost").output
+        assert shown.strip() == f"forgot {gone} ({name or urlsplit(second.url).netloc})"

@@ -285,7 +285,10 @@ async function save(form, removes, tag) {
   lock(form, false);
   // Locking a button takes its focus away. After a refusal, a second Enter must not overwrite anything.
   if (document.activeElement === document.body || form.contains(document.activeElement)) {
-    (answer?.ok ? form.querySelector("button") : form.elements.value).focus({ preventScroll: true });
+    const field = answer?.ok ? form.querySelector("button") : form.elements.value;
+    // A large value has neither of those, unless an unsaved edit remains, so focus the value itself.
+    const isHidden = "large" in form.dataset && (answer?.ok || !("draft" in form.dataset));
+    (isHidden ? form.closest(".entry").querySelector("pre") : field).focus({ preventScroll: true });
   }
   if (answer?.status === 401 || told?.reason === "unauthenticated" || (token && told?.reason === "forbidden")) {
     return ask(plain(told?.message ?? ""));
@@ -332,7 +335,7 @@ function askForToken(said, why, retry) {
   keepToken("");
   const label = document.createElement("label");
   const input = Object.assign(document.createElement("input"), { type: "password", name: "token", autocomplete: "off" });
-  label.append("Type a token from GOSSIP_API_TOKENS and press Enter: ", input);
+  label.append("Type a token that can write this key, and press Enter: ", input);
   say(said, why);
   said.append(label);
   input.focus();

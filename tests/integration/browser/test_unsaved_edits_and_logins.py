@@ -246,6 +246,21 @@ def test_focus_is_on_save_after_success_and_on_value_after_refusal(visit, node):
     expect(value).to_be_focused()
 
 
+def test_focus_is_on_large_value_after_save_and_after_refused_delete(visit, node):
+    row = opened(visit, node, "bulky")
+    row.get_by_label("New value").fill(json.dumps("x" * 20_000))
+    row.get_by_role("button", name="Save").press("Enter")
+    expect(row.locator(".said")).to_have_text("Saved.")
+    expect(row.locator("pre")).to_be_focused()
+    # The delete names the version that the form had when it received the focus.
+    row.get_by_role("button", name="Delete").focus()
+    body = json.dumps("y" * 20_000).encode()
+    assert node.client.request("PUT", "/gossip/data/bulky", body, **BEARER).status < 300
+    visit.page.keyboard.press("Enter")
+    expect(row.locator(".said")).to_contain_text("somebody else")
+    expect(row.locator("pre")).to_be_focused()
+
+
 def test_delete_confirmation_names_key(visit, node):
     visit.confirms = r"Delete named on all nodes\?"
     opened(visit, node, "named").get_by_role("button", name="Delete").click()

@@ -34,7 +34,7 @@ HEALTH = "/gossip/health"
 NOT_LOCAL = "This node serves only direct requests from its own machine"
 NOT_LOCAL_HINT = (
     "Send the request from the node's own machine, directly to localhost. To allow other clients,"
-    " the node's operator must set GOSSIP_HTTP_ACCESS=api."
+    " the node's operator must give every client a token, and set GOSSIP_HTTP_ACCESS=api."
 )
 
 CORS_HEADERS = {

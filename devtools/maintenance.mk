@@ -71,53 +71,53 @@ dist: venv-dist ## Build the wheel and the sdist in dist/, and check them
 PLAIN := .venv-plain
 bench: venv-dev serf ## Run the benchmarks and update their pages in docs/ (about 70 minutes)
 	@$(MAKE) --no-print-directory venv-runtime PYTHON=$(BIN)/python VENV=$(PLAIN)
-	@$(CLEAN) $(BIN)/python -m tests.long.benchmarks --python $(PLAIN)/bin/python --write docs
+	@$(CLEAN) $(BIN)/python -m tests.benchmarks --python $(PLAIN)/bin/python --write docs
 
 SOAK_SECONDS ?= 1200
 soak: venv-dev ## Inject faults into eight real nodes for SOAK_SECONDS (options in ARGS)
-	@$(CLEAN) $(BIN)/python -m tests.long.soak --seconds $(SOAK_SECONDS) $(ARGS)
+	@$(CLEAN) $(BIN)/python -m tests.proofs.soak --seconds $(SOAK_SECONDS) $(ARGS)
 
 prove-convergence: venv-dev ## Check that simulated clusters converge, using many random seeds
-	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_convergence
+	@$(CLEAN) $(BIN)/python -m tests.proofs.prove_convergence
 
 prove-state: venv-dev ## Check data consistency in 1,000 simulated clusters with injected faults
-	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_state $(ARGS)
+	@$(CLEAN) $(BIN)/python -m tests.proofs.prove_state $(ARGS)
 
 prove-members: venv-dev ## Check the member lists and health reports of 200 large simulated clusters
-	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_members $(ARGS)
+	@$(CLEAN) $(BIN)/python -m tests.proofs.prove_members $(ARGS)
 
 prove-new-seeds: venv-dev ## Run `make prove-state` and `make prove-members` with new random seeds (options in ARGS)
-	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_new_seeds $(ARGS)
+	@$(CLEAN) $(BIN)/python -m tests.proofs.prove_new_seeds $(ARGS)
 
 prove-crash: venv-dev ## Test crash recovery by killing nodes at random times
-	@$(CLEAN) $(BIN)/python -m tests.long.crash.prove_crash $(ARGS)
+	@$(CLEAN) $(BIN)/python -m tests.proofs.prove_crash $(ARGS)
 
 prove-replacement: venv-dev ## Test a rolling replacement of five real nodes with 100,000 keys during writes
-	@$(CLEAN) $(BIN)/python -m tests.long.replacement.prove_replacement $(ARGS)
+	@$(CLEAN) $(BIN)/python -m tests.proofs.prove_replacement $(ARGS)
 
 prove-upgrade: venv-dev ## Test rolling upgrades of up to 80 real nodes from the last release during writes
-	@$(CLEAN) $(BIN)/python -m tests.compatibility.interop.prove_upgrade $(ARGS)
+	@$(CLEAN) $(BIN)/python -m tests.proofs.prove_upgrade $(ARGS)
 
 # The hosts install a clone of HEAD, so commit your changes first.
 # With DEBIAN=trixie, they run Debian 13 without D-Bus.
 DEBIAN ?= bookworm
 HOSTS := build/hosts/$(DEBIAN)
 prove-install: venv-dev git ip debootstrap systemd-nspawn ## Install, break and upgrade hosts with real systemd (as root)
-	@test $(HOSTS)/image/etc/pip.conf -nt tests/long/install/hosts.sh || \
-		{ rm -rf $(HOSTS)/image; sh tests/long/install/hosts.sh $(HOSTS) image $(DEBIAN); }
-	@$(CLEAN) DEBIAN=$(DEBIAN) $(BIN)/python -m pytest -v -x -p no:schemathesis $(wildcard tests/long/install/prove_*.py) $(ARGS)
+	@test $(HOSTS)/image/etc/pip.conf -nt tests/proofs/install/hosts.sh || \
+		{ rm -rf $(HOSTS)/image; sh tests/proofs/install/hosts.sh $(HOSTS) image $(DEBIAN); }
+	@$(CLEAN) DEBIAN=$(DEBIAN) $(BIN)/python -m pytest -v -x -p no:schemathesis $(wildcard tests/proofs/install/prove_*.py) $(ARGS)
 
 prove-detector: venv-dev ## Check that hours of packet loss don't cause a live member to be removed
-	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_detector $(ARGS)
+	@$(CLEAN) $(BIN)/python -m tests.proofs.prove_detector $(ARGS)
 
 prove-sizes: venv-dev ## Simulate clusters of several sizes
-	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_sizes $(ARGS)
+	@$(CLEAN) $(BIN)/python -m tests.proofs.prove_sizes $(ARGS)
 
 prove-split: venv-dev ## Simulate a one-hour network partition of 1,000 nodes, and check recovery
-	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_split $(ARGS)
+	@$(CLEAN) $(BIN)/python -m tests.proofs.prove_split $(ARGS)
 
 prove-hostile: venv-dev ## Fuzz the protocol core with mutated frames
-	@$(CLEAN) $(BIN)/python -m tests.gossip.core.property.prove_hostile $(ARGS)
+	@$(CLEAN) $(BIN)/python -m tests.proofs.prove_hostile $(ARGS)
 
 # Use uv to resolve dependencies, because pip can't resolve for other platforms or select the
 # lowest allowed versions. uv has its own virtual environment, because the other environments can't

@@ -3,8 +3,8 @@
 import pytest
 import yaml
 
+from tests.proofs import prove_new_seeds
 from tests.repository.declared_versions import pinned
-from tests.simulation import prove_new_seeds
 from tests.support.proofs.git_revision import ROOT
 
 

@@ -6,7 +6,7 @@ handshake.
 
 The costs are calibrated against real nodes with a cluster key on a 2 GHz Xeon. There, an idle node
 uses 8 ms of CPU time per second in a full mesh of 40 nodes, and 6.5 ms in a large cluster. A
-membership change costs each of the 40 nodes 4 ms. `tests.long.benchmarks.compare --nodes` measures
+membership change costs each of the 40 nodes 4 ms. `tests.benchmarks.compare --nodes` measures
 both.
 """
 

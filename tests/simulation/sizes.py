@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 
 from gossip.sim.conditions import Conditions
 from gossip.sim.study import Study, StudyPlan, study
-from tests.long.benchmarks.load import percentile
+from tests.benchmarks.load import percentile
 from tests.support.proofs import proof
 
 SIZES = 10, 100, 1_000

@@ -5,7 +5,7 @@ import pytest
 from gossip.core.machine.message_items import Outgoing
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
-from tests.long.benchmarks.forwarding import settled, spread
+from tests.benchmarks.forwarding import settled, spread
 from tests.simulation.clusters import SPARSE, formed, meshed
 
 

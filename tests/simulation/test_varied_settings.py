@@ -15,7 +15,8 @@ from gossip.sim.cluster import Cluster
 from gossip.sim.history import FaultKind
 from gossip.sim.invariants import InvariantBroken
 from gossip.sim.judge.agreement import Configured
-from tests.simulation import member_faults, proving
+from tests.proofs import proving
+from tests.simulation import member_faults
 from tests.simulation.histories import Tale
 from tests.simulation.member_judge import Deadlines
 from tests.simulation.troubles import CALM, troubles

@@ -127,7 +127,7 @@ class _NoNodeInMemory(Lookup):
 def _no_node_in_memory() -> None:
     """Disable the in-memory node that the testing plugin provides automatically.
 
-    That node is meant for users' tests, which tests/gossip/testing/test_runners.py covers. Our
+    That node is meant for users' tests, which tests/gossip/testing/test_node_runners.py covers. Our
     own tests need to see what happens when no node is running.
     """
     registry.set_fallback(_NoNodeInMemory())

@@ -5,9 +5,9 @@ import tempfile
 from pathlib import Path
 
 from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.gossip.cache.site.process import Site
 from tests.support.network.ports import free_port
 from tests.support.servers.redis_server import valkey
+from tests.support.sites.cache_site.process import Site
 
 ROUNDS = 9
 CALLS = 2_000

@@ -10,10 +10,10 @@ from contextlib import suppress
 from pathlib import Path
 
 from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.gossip.cache.site.process import Site
 from tests.support.network.ports import free_ports
 from tests.support.nodes.node_process import NodeProcess
 from tests.support.servers.redis_server import valkey
+from tests.support.sites.cache_site.process import Site
 from tests.support.waiting import eventually
 
 ROUNDS = 9

@@ -9,18 +9,18 @@ import sys
 import time
 import traceback
 
-from tests.gossip.core.property.attack import Attack
-from tests.gossip.core.property.handshakes import attack_first_joins, attack_handshakes
+from tests.support.fuzzing.attack import Attack
+from tests.support.fuzzing.handshakes import attack_first_joins, attack_handshakes
 from tests.support.proofs import proof
 
 PROVED = (
     *(
         "gossip/core",
-        "tests/gossip/core/property/attack.py",
-        "tests/gossip/core/property/mutating.py",
+        "tests/support/fuzzing/attack.py",
+        "tests/support/fuzzing/mutating.py",
     ),
     *("tests/support/core/core_harness.py", "tests/support/core/frames.py"),
-    *("tests/gossip/core/property/handshakes.py", "tests/support/core/core_handshake.py"),
+    *("tests/support/fuzzing/handshakes.py", "tests/support/core/core_handshake.py"),
 )
 STEPS = 50_000
 """The number of steps per seed, which takes about ten seconds. Nine in ten steps send a frame."""

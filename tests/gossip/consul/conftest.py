@@ -1,19 +1,5 @@
-"""Reuses the HTTP API fixtures, and adds a real node that the tests of one module share."""
-
-from collections.abc import Iterator
-
-import pytest
+"""Reuses the fixtures of the HTTP API."""
 
 from tests.support.fakes.api_fixtures import client, configure, fake, node
-from tests.support.network.ports import free_port
-from tests.support.nodes.node_process import NodeProcess
 
 __all__ = ["client", "configure", "fake", "node"]
-
-
-@pytest.fixture(scope="module")
-def real(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
-    """A single real node that announces the service `shop`."""
-    settings = {"GOSSIP_NODE_NAME": "one", "GOSSIP_TAGS": "shop=http://10.0.0.1:8080,shop.tags=v1"}
-    with NodeProcess(free_port(), tmp_path_factory.mktemp("real") / "n", settings=settings) as one:
-        yield one

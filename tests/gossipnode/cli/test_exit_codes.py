@@ -15,7 +15,7 @@ from gossipnode.client import (
     UnexpectedAnswer,
     WaitTimeout,
 )
-from tests.gossipnode.client.servers import serving
+from tests.support.servers.fake_node_server import serving
 
 
 @pytest.mark.parametrize(

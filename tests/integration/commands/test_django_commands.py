@@ -311,7 +311,7 @@ def test_pytest_runs_quick_tests_by_default_and_all_tests_of_named_file():
     marked = collected("-m", "quick and not slow and not full")
     plain, quick = (re.findall(".*::.*", it) for it in (collected(), marked))
     assert len(plain) == len(quick) > 1_000
-    file = "tests/gossip/stores/test_killed_migrations.py"
+    file = "tests/gossip/stores/test_migrating_killed.py"
     assert "postgres" in collected(file, without=("playwright", "schemathesis"))
 
 

@@ -12,12 +12,12 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.gossip.cache.site.process import Site
 from tests.support.clients.node_client import dialed
 from tests.support.network.network_fault_proxy import Network
 from tests.support.network.ports import free_port
 from tests.support.nodes.multi_process_node import STATUS_KEY, ScaledNode, Worker
 from tests.support.servers.redis_server import valkey
+from tests.support.sites.cache_site.process import Site
 from tests.support.waiting import eventually
 
 PATHS = ("/gossip/peers", "/gossip/stats", "/gossip/health")
@@ -202,7 +202,7 @@ class SiteWorker(Worker):
     """The worker of a site whose settings define neither a `node` cache nor a channel layer."""
 
     def command(self) -> list[str]:
-        options = ["--no-web", "--settings", "tests.gossip.cache.site.settings"]
+        options = ["--no-web", "--settings", "tests.support.sites.cache_site.settings"]
         return [sys.executable, "-m", "django", "rungossip", *options]
 
 

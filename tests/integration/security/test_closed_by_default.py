@@ -20,7 +20,7 @@ from tests.support.waiting import DEADLINE, eventually
 pytestmark = pytest.mark.quick
 
 TOKEN = "0123456789abcdef" * 2
-SITE = "tests.gossip.host.entry.site.asgi:application"
+SITE = "tests.support.sites.asgi_site.asgi:application"
 SITE_SERVERS = {
     "daphne": f"daphne -p {{port}} {SITE}",
     "uvicorn": f"uvicorn --port {{port}} {SITE}",
@@ -64,7 +64,7 @@ def can_join(port, caller=DIRECT):
 def site(server, directory, **settings):
     port = free_port()
     env = checkout_environment(
-        DJANGO_SETTINGS_MODULE="tests.gossip.host.entry.site.settings",
+        DJANGO_SETTINGS_MODULE="tests.support.sites.asgi_site.settings",
         WITH_NODE="1",
         PORT=str(port),
         **{"GOSSIP_DATA_DIR": str(directory / "node"), **settings},

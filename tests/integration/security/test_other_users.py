@@ -65,7 +65,7 @@ runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
 def serving(server, directory, python=(sys.executable, "-m"), **settings):
     """Run a server, and yield its process, its port and the path of the node's API."""
     port, is_site = free_port(), server.startswith("site")
-    project = "tests.gossip.host.entry.site" if is_site else "gossipnode"
+    project = "tests.support.sites.asgi_site" if is_site else "gossipnode"
     env = checkout_environment(
         DJANGO_SETTINGS_MODULE=f"{project}.settings",
         WITH_NODE="1",

@@ -9,7 +9,7 @@ from gossip.core.machine.events import LinkId
 from gossip.core.replica.entries import Entry
 from gossip.core.spread.broadcast import BroadcastQueue
 from gossip.core.wire.encoding import encode_entry
-from tests.gossip.core.property.strategies import entries
+from tests.support.fuzzing.strategies import entries
 
 pytestmark = pytest.mark.slow
 

@@ -9,9 +9,9 @@ from hypothesis import strategies as st
 
 from gossip.core.limits import Limits
 from gossip.core.machine.events import LinkBlocked, LinkId, LinkWritable
-from tests.gossip.core.property.strategies import received
 from tests.support.core.core_harness import Subject
 from tests.support.core.frames import join
+from tests.support.fuzzing.strategies import received
 
 pytestmark = pytest.mark.slow
 

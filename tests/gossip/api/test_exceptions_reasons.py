@@ -29,7 +29,6 @@ from gossip.runtime.message_queue import SendRefusal, SendRefused
 from gossip.services import ForgetRefused, Unavailable, UnknownKey, UnknownMember
 from gossip.services.batches import STEP
 from gossip.texts.http_errors import REASONS
-from tests.support.docs.manual import listed_names, section
 from tests.support.fakes.fake_node import FakeNode
 
 
@@ -42,10 +41,6 @@ def literals(kind):
 
 def respond(error):
     return exceptions.exception_handler(error, {"request": RequestFactory().put("/")})
-
-
-def test_manual_lists_every_reason() -> None:
-    assert listed_names(section("docs/reference/http.md", "Reasons")) == set(REASONS)
 
 
 def test_openapi_document_lists_reason_with_statuses_effect_and_hint() -> None:

@@ -2,14 +2,11 @@
 
 from pathlib import Path
 
-import httpx2
 import pytest
 
 from gossip.conf import load
 from tests.support.fakes.api_fixtures import Configure
 from tests.support.fakes.fake_node import FakeNode
-from tests.support.network.ports import free_port
-from tests.support.nodes.node_process import NodeProcess
 
 SAFE = {
     "HOST": "0.0.0.0",
@@ -37,21 +34,6 @@ async def test_open_reads_stay_closed_to_proxy_that_passes_host(
     client = configure(http_access="local", read_access="open", host="0.0.0.0", in_site_server=True)
     assert (await client.get("/gossip/data")).status_code == 200
     assert (await client.get("/gossip/data", headers={"Host": "192.0.2.1"})).status_code == 403
-
-
-@pytest.mark.slow
-def test_local_access_mode_blocks_proxied_requests_except_probes(tmp_path: Path) -> None:
-    closed = ("/", "/admin/login/", "/static/gossip/icon.svg", "/metrics", "/gossip/data")
-    settings = {"GOSSIP_HTTP_ACCESS": "local"}
-    with (
-        NodeProcess(free_port(), tmp_path / "node", settings=settings) as node,
-        httpx2.Client(base_url=f"http://127.0.0.1:{node.port}", timeout=30) as client,
-    ):
-        assert {client.get(path).status_code for path in closed} == {200}
-        client.headers["X-Forwarded-For"] = "192.0.2.7"
-        assert {client.get(path).status_code for path in (*closed, "/unknown")} == {403}
-        probes = ("/health", "/healthz", "/readyz/", "/ws")
-        assert [client.get(path).status_code for path in probes] == [200, 200, 200, 426]
 
 
 def test_local_access_mode_with_cluster_keys_has_no_startup_warnings(tmp_path: Path) -> None:

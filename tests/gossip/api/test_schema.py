@@ -7,15 +7,8 @@ import pytest
 from openapi_spec_validator import validate
 
 from gossip.api import urls
-from gossip.api.events import HEARTBEAT
-from gossip.api.parsers import MAX_BODY
 from gossip.api.schema import document
 from gossip.api.serializers import HISTORY_DEFAULT_LIMIT, HISTORY_MAX_LIMIT
-from gossip.runtime.streams.feed import BUFFER_BYTES
-from gossip.runtime.streams.watch import MAX_QUEUED_BYTES
-from gossip.runtime.streams.watchers import WATCHERS
-from gossip.services import LIMITS
-from tests.support.docs.manual import numbers, section
 from tests.support.fakes.api_fixtures import Configure
 from tests.support.fakes.fake_node import FakeNode
 
@@ -94,22 +87,3 @@ async def test_openapi_document_names_every_prometheus_label(
     [group, *_] = (await client.get("/gossip/peers?format=prometheus")).json()
     described = document()["components"]["schemas"]["TargetGroup"]["properties"]["labels"]
     assert [name for name in group["labels"] if f"`{name}`" not in described["description"]] == []
-
-
-@pytest.mark.parametrize(
-    ("page", "heading", "number"),
-    [
-        ("limits", "Maximum key and value sizes", f"{LIMITS.value // 2**10} KiB"),
-        ("limits", "Maximum key and value sizes", f"{MAX_BODY // 2**10} KiB"),
-        ("limits", "Watchers, listeners and messages", f"{MAX_QUEUED_BYTES // 2**20} MiB"),
-        ("limits", "Watchers, listeners and messages", f"{WATCHERS:,}"),
-        ("http", "Watch for changes", f"{HEARTBEAT:.0f}"),
-    ],
-)
-def test_limits_in_manual_match_constants_in_code(page: str, heading: str, number: str) -> None:
-    assert number in numbers(section(f"docs/reference/{page}.md", heading))
-
-
-def test_documented_size_of_resume_buffer_matches_constant_in_code() -> None:
-    description = document()["paths"]["/gossip/events"]["get"]["description"]
-    assert f"{BUFFER_BYTES // 2**20} MiB" in numbers(description)

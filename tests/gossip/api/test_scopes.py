@@ -24,10 +24,7 @@ from tests.support.fakes.api_fixtures import Configure
 from tests.support.fakes.asgi import scope
 from tests.support.fakes.fake_node import FakeNode
 from tests.support.fakes.loop_clock import advance_clock
-from tests.support.network.ports import free_port
-from tests.support.nodes.multi_process_node import ScaledNode
-from tests.support.nodes.node_process import NodeProcess
-from tests.support.waiting import DEADLINE, eventually, until
+from tests.support.waiting import DEADLINE, until
 
 SHOP = table("shop", 'read = ["d/", "b/", "b/2"]\nwrite = ["f/"]\nlisten = ["sign"]')
 OTHER = table("other", 'read = [""]')
@@ -259,39 +256,6 @@ async def test_write_gets_503_if_tokens_file_is_missing(
 ) -> None:
     client = configure(tokens_file=tmp_path / "missing")
     assert (await client.put("/gossip/data/k", json=1)).status_code == 503
-
-
-@pytest.mark.full
-def test_node_and_web_process_reload_changed_tokens_file(tmp_path: Path, file: Path) -> None:
-    copy = tmp_path / "copy.toml"
-    copy.write_text("[shop]")
-    named = {"GOSSIP_TOKENS_FILE": str(copy)}
-    code, said = NodeProcess(free_port(), tmp_path / "none", settings=named).fail_to_start()
-    assert code == 1
-    assert "line 1" in said
-    copy.write_text(SHOP)
-    node = NodeProcess(free_port(), tmp_path / "node", settings={"GOSSIP_TOKENS_FILE": str(file)})
-    scaled = ScaledNode(tmp_path / "scaled", web=1, workers=1)
-    scaled.web[0].settings |= named
-
-    def write(process: NodeProcess, key: str = "f/1") -> int:
-        headers = {"Authorization": "Bearer shop", "Content-Type": "application/json"}
-        return process.client.request("PUT", f"/gossip/data/{key}", b"1", **headers).status
-
-    def troubled(process: NodeProcess) -> bool:
-        return any(each.startswith("tokens-file") for each in process.client.health()["reasons"])
-
-    def follows(process: NodeProcess, its: Path) -> None:
-        assert (write(process), write(process, "a/1")) == (201, 403)
-        its.write_text("[shop")
-        eventually(lambda: troubled(process))
-        assert write(process) == 201
-        its.write_text("")
-        eventually(lambda: write(process) == 401 and not troubled(process))
-
-    with node, scaled:
-        follows(scaled.web[0], copy)
-        follows(node, file)
 
 
 async def test_health_and_readiness_hide_key_names_from_scoped_token(

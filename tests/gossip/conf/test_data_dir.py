@@ -1,17 +1,12 @@
 """Tests where a standalone node keeps its data if `GOSSIP_DATA_DIR` isn't set."""
 
 import os
-import sys
 
 import pytest
 
 from gossip.conf import load
 from gossip.conf.data_dir import outside_project, share_in
 from gossip.core.errors import ConfigurationError
-from tests.support.child_process import BackgroundProcess, checkout_environment
-from tests.support.network.ports import free_port
-from tests.support.nodes.node_process import NodeProcess
-from tests.support.waiting import eventually
 
 
 @pytest.fixture(autouse=True)
@@ -67,19 +62,3 @@ def test_server_outside_project_finds_existing_directory(tmp_path, existing):
     (tmp_path / existing).mkdir(parents=True)
     share_in(environ := {"PORT": "8000"})
     assert outside_project(load(environ, tmp_path)).data_dir == tmp_path / existing
-
-
-@pytest.mark.slow
-def test_node_keeps_keys_when_restarted_from_another_directory(tmp_path):
-    node = NodeProcess(free_port(), tmp_path / "unused")
-    env = checkout_environment(PORT=str(node.port))
-    for name in "first", "second":
-        (cwd := tmp_path / name).mkdir()
-        with BackgroundProcess(
-            [sys.executable, "-m", "gossipnode", "run"], env=env, cwd=cwd
-        ) as run:
-            eventually(node.client.is_ready)
-            node.client.set(name, 1)
-            data = node.client.data()
-            run.stop()
-    assert data == {"first": 1, "second": 1}

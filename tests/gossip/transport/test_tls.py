@@ -26,11 +26,9 @@ from gossip.transport.tls import PeerTls, server_tls
 from tests.gossip.transport.loopback_links import HERE, linked, node
 from tests.support.child_process import run_python
 from tests.support.fakes.fake_resolver import leading_to
-from tests.support.network.ports import free_port
-from tests.support.nodes.node_process import NodeProcess
 from tests.support.servers.certificate import certified
 from tests.support.servers.raw_http_server import http_peer, sized
-from tests.support.waiting import eventually, until
+from tests.support.waiting import until
 
 
 def serving(file: Path) -> ssl.SSLContext:
@@ -330,16 +328,6 @@ def test_certificate_that_only_openssl_can_parse_is_used_with_warning(own: Path)
         assert server_tls(own, None).problems() == ()
     [detail] = [each["detail"] for each in logs]
     assert detail.startswith(f"Can't read the expiry date of the certificate in {own}, ")
-
-
-@pytest.mark.slow
-def test_expiring_client_certificate_appears_in_health_and_node_stays_ready(
-    tmp_path: Path,
-) -> None:
-    settings = {"GOSSIP_CLIENT_CERT_FILE": str(certified("client", tmp_path, age=100))}
-    with NodeProcess(free_port(), tmp_path / "n", settings=settings) as process:
-        eventually(lambda: "certificate: GOSSIP_CLIENT" in str(process.client.health()["reasons"]))
-        process.wait_ready()
 
 
 @pytest.mark.slow

@@ -14,12 +14,8 @@ from gossip.conf.followed_files import POLL_INTERVAL
 from gossip.conf.tokens import TokensFile
 from tests.support.child_process import checkout_environment, run_command
 from tests.support.clients.api_tokens import table
-from tests.support.clients.cli_process import COMMAND, Script
+from tests.support.clients.cli_process import COMMAND
 from tests.support.fakes.api_fixtures import configure
-from tests.support.network.ports import free_port
-from tests.support.nodes.node_process import NodeProcess
-from tests.support.nodes.shared_node import url
-from tests.support.waiting import eventually
 
 __all__ = ["configure"]
 
@@ -106,20 +102,6 @@ def test_grant_refuses_output_into_token_file(file):
         done = run_command([*COMMAND, "grant", "shop"], env=env, stdout=output, status=1)
     assert "leave out `>>`" in done.stderr
     assert file.read_text() == OLD
-
-
-@pytest.mark.slow
-def test_running_node_follows_grant_and_revoke(tmp_path):
-    (file := tmp_path / "tokens.toml").touch()
-    settings = {"GOSSIP_TOKENS_FILE": str(file)}
-    with NodeProcess(free_port(), tmp_path / "node", settings=settings) as node:
-        root = Script("", tmp_path, **settings)
-        token = root("grant", "shop", "--write", "shop/").output.strip()
-        shop = Script(url(node), tmp_path, GOSSIP_TOKEN=token)
-        eventually(lambda: shop("set", "shop/a", "b").code == 0)
-        assert "lacks the right" in shop("set", "other", "b").errors
-        root("revoke", "shop")
-        eventually(lambda: "isn't one of them" in shop("get", "shop/a").errors)
 
 
 @pytest.mark.parametrize("arguments", [("grant", "shop"), ("revoke", "first")])

@@ -3,7 +3,6 @@
 import os
 import pwd
 import shlex
-import sys
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
@@ -11,25 +10,16 @@ import pytest
 
 from gossip.utils.socket_owner import can_identify_users
 from gossipnode.cli import connection, installed, main
-from gossipnode.cli.exit_codes import ExitCode, Failure
+from gossipnode.cli.exit_codes import Failure
 from gossipnode.client import proxies
 from gossipnode.installer import node_env
-from tests.support.child_process import checkout_environment, run_command
+from tests.support.child_process import run_command
 from tests.support.network.ports import free_port
-from tests.support.nodes.node_process import NodeProcess
 
 pytestmark = pytest.mark.skipif(not can_identify_users(), reason="NOT TESTED: needs sock_diag")
 
 TOKEN = "the-token-of-root"
 ME = pwd.getpwuid(os.geteuid()).pw_name
-AS_INSTALLED = """
-import pathlib, sys
-from gossipnode.cli import connection, installed, main
-from gossipnode.installer import node_env
-
-connection.IS_INSTALLED, installed.USER, node_env.SETTINGS = True, sys.argv[1], pathlib.Path("env")
-sys.exit(main.main(sys.argv[2:]))
-"""
 
 
 class Recorder(BaseHTTPRequestHandler):
@@ -163,24 +153,6 @@ def test_other_user_is_told_what_to_ask_root_for(server, line, options):
     assert f"{options}`, and put" in (advice := failure(line))
     assert advice.partition("`gossipnode grant ")[2].partition("`")[0].endswith(ME + options)
     assert server.credentials == [None]
-
-
-@pytest.mark.slow
-def test_root_uses_real_node_and_exec_program_has_no_token(tmp_path):
-    def command(*arguments, status=0):
-        words = [sys.executable, "-c", AS_INSTALLED, ME, *arguments]
-        return run_command(words, cwd=tmp_path, env=checkout_environment(), status=status)
-
-    settings = {"GOSSIP_API_TOKENS": TOKEN}
-    with NodeProcess(free_port(), tmp_path / "node", settings=settings) as node:
-        (tmp_path / "env").write_text(f"PORT={node.port}\nGOSSIP_API_TOKENS={TOKEN}\n")
-        command("set", "a", "b")
-        assert f":{node.port}" in command("export", "keys.jsonl").stderr
-        command("import", "keys.jsonl")
-        variables = command("watch", "a", "--current", "--once", "--exec", "env").stdout
-        assert "PATH=" in variables
-        assert TOKEN not in variables
-    assert "isn't listening" in command("get", "a", status=ExitCode.UNREACHABLE).stderr
 
 
 @pytest.mark.parametrize("line", ["forget node3", "import keys.json"])

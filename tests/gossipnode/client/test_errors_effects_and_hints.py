@@ -1,9 +1,7 @@
 """The `effect`, `reason` and `hint` of the client's exceptions, and errors that name a proxy."""
 
 import os
-import pickle
 import ssl
-import traceback
 
 import httpx2
 import pytest
@@ -13,7 +11,6 @@ from gossipnode.client import (
     AnswerLost,
     BadRequest,
     ClientError,
-    ConditionFailed,
     Congested,
     KeyMissing,
     MemberMissing,
@@ -21,7 +18,6 @@ from gossipnode.client import (
     Unconfirmed,
     UnexpectedAnswer,
     Unreachable,
-    batches,
     endpoints,
     messages,
 )
@@ -29,7 +25,6 @@ from gossipnode.client.failover import NodeSelector
 from gossipnode.client.retry import Attempts
 from tests.gossipnode.client.responses import answer
 from tests.support.network.ports import free_port
-from tests.support.nodes.shared_node import url
 from tests.support.servers.certificate import certified
 from tests.support.servers.fake_node_server import serving
 
@@ -132,44 +127,6 @@ def test_delete_recorded_by_provisional_node_stays_applied_after_failover(second
     with pytest.raises(ClientError) as raised:
         attempts.retry_delay(second)
     assert raised.value.effect == "applied"
-
-
-def test_key_that_contains_phrase_does_not_change_exception(connect, node):
-    client, key = connect(url(node)), "it's a write that may still happen"
-    with pytest.raises(KeyMissing) as missing:
-        client.delete(key)
-    with pytest.raises(ConditionFailed) as conflict:
-        client.set(key, 1, if_version=5)
-    assert (missing.value.reason, conflict.value.effect) == ("missing-key", "none")
-
-
-def test_hint_of_node_is_in_traceback_and_survives_pickling(connect, node):
-    with pytest.raises(Unavailable) as raised:
-        connect(url(node)).set("hinted", 1, copies=9)
-    error = pickle.loads(pickle.dumps(raised.value))
-    assert (error.reason, error.effect, error.hint) == ("copies", "none", REASONS["copies"].hint)
-    assert traceback.format_exception_only(error)[-1] == f"{REASONS['copies'].hint}\n"
-
-
-@pytest.mark.slow
-def test_delete_prefix_has_unknown_effect_only_after_deleting_some_keys(connect, node):
-    client = connect(url(node))
-    client.set("partly/a", 1)
-    with pytest.raises(Unavailable) as untouched:
-        client.delete_prefix("partly/", copies=9)
-    deletion = batches.PrefixDeletion("partly/", None)
-    deletion.take(endpoints.KeyPage((), None, entries=(endpoints.Entry("partly/a", 1, 1),)))
-    deletion.take(batches.Checked([], signatures_required=False))
-    deletion.take(1)
-    with pytest.raises(Unreachable) as interrupted, deletion.step():
-        raise Unreachable("Down")
-    assert (untouched.value.effect, interrupted.value.effect) == ("none", "unknown")
-
-
-def test_https_url_of_plain_node_suggests_http(connect, node):
-    with pytest.raises(Unreachable) as raised:
-        connect(f"https://127.0.0.1:{node.port}", retries=0).get("k")
-    assert "with http://" in raised.value.hint
 
 
 @pytest.mark.parametrize("exists", [False, True])

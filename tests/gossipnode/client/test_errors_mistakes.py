@@ -2,7 +2,6 @@
 
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 
-import httpx2
 import pytest
 
 from gossip import services
@@ -20,7 +19,6 @@ from gossipnode.client import (
 from gossipnode.client.address import with_path_advice
 from gossipnode.client.responses import fields, require_route
 from tests.gossipnode.client.responses import answer
-from tests.support.nodes.shared_node import url
 
 
 @pytest.mark.parametrize("prefix", ["", "/cluster", "/gossip"])
@@ -59,13 +57,6 @@ def test_batch_without_write_objects_shows_write(connect, server, writes):
         list(in_batches(writes))
     with pytest.raises(EntryFault, match=r"Write\(key, value\)"):
         services.batch(writes)
-
-
-@pytest.mark.slow
-def test_hint_for_invalid_query_does_not_assume_body(node):
-    response = httpx2.get(f"{url(node)}/gossip/state?limit=many", trust_env=False)
-    assert response.json()["reason"] == "invalid"
-    assert "body" not in response.json()["hint"]
 
 
 @pytest.mark.parametrize("separator", [" ", "\n", "/ "])

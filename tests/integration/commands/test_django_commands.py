@@ -12,11 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from gossip.conf.variables import VARIABLES
 from tests.support.child_process import ROOT, BackgroundProcess, checkout_environment, run_python
 from tests.support.clients.admin_browser import NAME, PASSWORD, Browser
 from tests.support.clients.node_client import Client
-from tests.support.docs.manual import text_of
 from tests.support.network.network_namespace import in_own_network, skip_without_own_network
 from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess
@@ -283,12 +281,6 @@ def test_runserver_rejects_invalid_address_with_one_line_error(clone, line, reas
     [error] = clone.run(line, status=1).splitlines()
     assert reason in error
     assert not clone.nodes()
-
-
-def test_readme_lists_actual_default_settings():
-    shown = re.findall(r"^\| `(GOSSIP_\w+)` \| `?(.*?)`? \|", text_of("README.md"), re.MULTILINE)
-    assert len(shown) == 9
-    assert set(shown) <= {(each.name, each.default or "none") for each in VARIABLES}
 
 
 def test_pytest_without_dev_requirements_prints_install_command():

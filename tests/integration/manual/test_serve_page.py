@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.child_process import BackgroundProcess
+from tests.support.child_process import ROOT, BackgroundProcess
 from tests.support.clients.node_client import Client
 from tests.support.clients.raw_sockets import listens
 from tests.support.docs.manual import Command, code_blocks, commands, python_files, text_of
@@ -140,3 +140,17 @@ def test_single_machine_guide_needs_only_data_directory_and_worker(machines: lis
     write = Command(f'{variable} .venv/bin/python manage.py shell -c "{ON_THE_LAPTOP}"')
     machine.run(write)
     assert machine.page() == "Sale!"
+
+
+@pytest.mark.parametrize("name", ["state.md", "signals.md", "consumers.md", "pages.md"])
+def test_guide_code_blocks_match_example_project(name: str) -> None:
+    """The project contains each block of Python in the guide word for word."""
+    site = ROOT / "docs" / "example"
+    sources = "\n".join(path.read_text() for path in site.rglob("*.py"))
+    blocks = code_blocks(text_of(f"docs/django/{name}"), "python")
+    # Skip blocks that start with a file name. They are for the reader's own project, and aren't
+    # quoted from the example.
+    shown = [block for block in blocks if not re.match(r"# \w+\.py\n", block)]
+    assert shown
+    for block in shown:
+        assert block in sources, block

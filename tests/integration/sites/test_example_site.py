@@ -1,6 +1,5 @@
 """The example project of docs/django/serve.md: an ordinary Django site that embeds a node."""
 
-import re
 import sqlite3
 import sys
 from collections.abc import Iterator
@@ -10,10 +9,9 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
-from tests.support.child_process import ROOT, checkout_environment, run_python
+from tests.support.child_process import checkout_environment, run_python
 from tests.support.clients.admin_browser import NAME, PASSWORD, Browser
 from tests.support.clients.chromium import Visit, chromium
-from tests.support.docs.manual import code_blocks, text_of
 from tests.support.marks import mostly_full
 from tests.support.network.ports import free_port, free_ports
 from tests.support.nodes.cluster import with_key
@@ -225,17 +223,3 @@ def test_site_process_uses_separate_rungossip_node(made: Path) -> None:
         assert b"gossipnode" in node.client.get("/").body
     finally:
         node.stop()
-
-
-@pytest.mark.parametrize("name", ["state.md", "signals.md", "consumers.md", "pages.md"])
-def test_guide_code_blocks_match_example_project(name: str) -> None:
-    """The project contains each block of Python in the guide word for word."""
-    site = ROOT / "docs" / "example"
-    sources = "\n".join(path.read_text() for path in site.rglob("*.py"))
-    blocks = code_blocks(text_of(f"docs/django/{name}"), "python")
-    # Skip blocks that start with a file name. They are for the reader's own project, and aren't
-    # quoted from the example.
-    shown = [block for block in blocks if not re.match(r"# \w+\.py\n", block)]
-    assert shown
-    for block in shown:
-        assert block in sources, block

@@ -1,5 +1,6 @@
 """`gossip.checks` reports each misconfiguration, and accepts the default project's settings."""
 
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -12,6 +13,7 @@ from pytest_django import Settings
 from gossip import checks
 from gossip.conf import load
 from gossip.stores.sqlite import Connection
+from tests.support.child_process import ROOT, clean_environment, run_python
 
 
 def ids(messages: list[CheckMessage]) -> list[str | None]:
@@ -152,3 +154,26 @@ def test_sqlite_version_with_corruption_bug_causes_warning(
     database = {"ENGINE": "django.db.backends.sqlite3", "OPTIONS": options}
     monkeypatch.setitem(connections.settings, "default", database)
     assert ids(checks.sound_sqlite(version=version)) == expected
+
+
+def check(cwd: Path, **environ: str) -> subprocess.CompletedProcess[str]:
+    env = clean_environment(**environ)
+    return run_python(ROOT / "manage.py", "check", cwd=cwd, env=env, status=None)
+
+
+@pytest.mark.slow
+def test_invalid_setting_exits_with_one_line_error(tmp_path: Path) -> None:
+    ended = check(tmp_path, GOSSIP_FANOUT="many")
+    assert ended.returncode == 1
+    assert ended.stdout == ""
+    assert (
+        ended.stderr
+        == "gossipnode: GOSSIP_FANOUT='many' is invalid. It must be an integer from 1 to 64.\n"
+    )
+
+
+@pytest.mark.slow
+def test_misspelled_variable_prints_warning(tmp_path: Path) -> None:
+    ended = check(tmp_path, GOSSIP_FANUOT="4")
+    assert ended.returncode == 0
+    assert "(gossip.W001) GOSSIP_FANUOT is not a variable of this node" in ended.stderr

@@ -8,14 +8,19 @@ import msgspec
 import pytest
 from django.contrib.admin.models import LogEntry
 from django.contrib.auth.models import Permission, User
-from django.db import transaction
+from django.core.exceptions import ImproperlyConfigured
+from django.db import connection, transaction
 from django.test import Client
 from django.urls import reverse
 from django.utils.html import strip_tags
 
+from gossip import services
 from gossip.conf.loading import load
 from gossip.core.errors import Unavailable, WriteRefused, WriteUnconfirmed
-from gossip.stores.rows import upsert_peers
+from gossip.core.replica.entries import Entry
+from gossip.models import EntryRow
+from gossip.stores.rows import upsert_entries, upsert_peers
+from gossip.testing import memory_node
 from gossip.texts.http_errors import REASONS
 from tests.support.clients.forms import link, messages, open_form, read_form
 from tests.support.fakes.fake_node import ME, NOW, FakeNode
@@ -532,3 +537,45 @@ def test_forget_member_page_returns_503_to_delete_only_user_if_no_node_is_runnin
     page = client.get(FORGET)
     assert page.status_code == 503
     assert "There is nothing to show" in page.text
+
+
+@pytest.mark.parametrize("refused", ["0xconnected", "0xunknown"])
+def test_forget_reports_refused_member_and_continues_with_next(client, fake, refused):
+    fake.know("0xconnected", name="connected")
+    fake.know("0xlost", "lost")
+    data = {"node_id": [refused, "0xlost"]}
+    response = client.post(f"{MEMBERS}forget/", data, follow=True)
+    assert refused.removeprefix("0x") in messages(response)[0]
+    assert [view.node_id for view in fake.views] == ["0xconnected"]
+
+
+def test_member_page_opens_while_history_is_unavailable(client, fake, monkeypatch):
+    async def history(*_):
+        raise Unavailable("there is no worker")
+
+    fake.know("0xa")
+    monkeypatch.setattr(fake, "history", history)
+    response = client.get(f"{MEMBERS}0xa/change/")
+    assert response.status_code == 200
+    assert "unknown, because the node" in response.text
+
+
+LIST = "/admin/gossip/entryrow/"
+
+
+def test_admin_lists_changes_and_deletes_key_that_test_has_set(client):
+    with memory_node():
+        services.set("sale", "spring")
+        open_form(client, f"{LIST}sale/change/").fill(value='"summer"').submit()
+        assert services.get_value("sale") == "summer"
+        assert "summer" in client.get(LIST).text
+        assert "summer" not in open_form(client, f"{LIST}sale/delete/").submit().text
+        assert services.get("sale") is None
+
+
+def test_in_memory_node_never_replaces_rows_of_real_database(client, monkeypatch):
+    upsert_entries("default", [Entry("real", 1, b"1")])
+    monkeypatch.setitem(connection.settings_dict, "NAME", "shop")
+    with memory_node(), pytest.raises(ImproperlyConfigured, match="shop isn't a test database"):
+        client.get(LIST)
+    assert EntryRow.objects.get().key == "real"

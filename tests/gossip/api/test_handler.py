@@ -2,15 +2,18 @@
 
 import asyncio
 import json
+import threading
 from typing import Any
 
 import pytest
 from django.core.handlers.asgi import ASGIHandler
 
-from gossip.api.handler import ApiHandler
+from gossip.api import throttling
+from gossip.api.handler import MAX_UPLOAD_BYTES, ApiHandler
 from gossip.api.parsers import MAX_BODY
 from gossip.api.uploads import LINGER_BYTES, SMALL_BODY_BYTES
 from gossip.core.replica.entries import Entry
+from gossip.project.routers import long_path
 from gossip.utils.asgi import Message
 from tests.support.clients.error_bodies import error_body
 from tests.support.fakes.asgi import ask, scope, stays_connected
@@ -180,3 +183,74 @@ async def test_only_small_bodies_are_accepted_while_other_uploads_fill_memory_li
     await stalled
     for _ in range(2):
         assert (await ask(handler, request, b"1".ljust(100_000))).status == 201
+
+
+LARGE = "x" * 2 * throttling.SMALL_BODY_BYTES
+WRITE = {"key": "k", "value": LARGE}
+
+
+def start(application, method, path, body):
+    """Send a request. Return its task, and a function that disconnects the client."""
+    incoming = asyncio.Queue()
+    incoming.put_nowait({"type": "http.request", "body": json.dumps(body).encode()})
+    request = scope(method, path, headers=JSON)
+    task = asyncio.create_task(application(request, incoming.get, asyncio.Queue().put))
+    return task, lambda: incoming.put_nowait({"type": "http.disconnect"})
+
+
+@pytest.mark.parametrize("handler", ["api", "project", "site"])
+@pytest.mark.parametrize(
+    ("method", "path", "body"),
+    [
+        ("POST", b"/gossip/data", WRITE),
+        ("PUT", b"/gossip/data/k", LARGE),
+        ("PUT", b"/v1/kv/k", LARGE),
+        ("POST", b"/gossip/batch", {"writes": [WRITE]}),
+        ("POST", b"/gossip/messages", {"topic": "t", "value": LARGE}),
+    ],
+    ids=["post", "put", "consul", "batch", "message"],
+)
+async def test_disconnect_drops_queued_request_and_frees_queue(fake, handler, method, path, body):
+    """Otherwise, the abandoned request could undo a later write."""
+    api, loop = ApiHandler(), asyncio.get_running_loop()
+    application = {"api": api, "project": long_path(api), "site": ASGIHandler()}[handler]
+    queue = throttling._writes[loop] = throttling._WaitingWrites()
+    throttling._locks[loop] = queue.lock
+    async with asyncio.timeout(DEADLINE):
+        async with queue.lock:
+            task, disconnect = start(application, method, path, body)
+            await until(lambda: queue.lock._waiters)
+            disconnect()
+            await task
+        assert (queue.size, api.budget.left, await fake.held()) == (0, MAX_UPLOAD_BYTES, [])
+        again = await ask(application, scope(method, path, headers=JSON), json.dumps(body).encode())
+    assert again.status < 300
+
+
+entered, resume, finished = (threading.Event() for _ in range(3))
+
+
+def slow_middleware(get_response):
+    def middleware(request):
+        entered.set()
+        resume.wait(DEADLINE)
+        try:
+            return get_response(request)
+        finally:
+            finished.set()
+
+    return middleware
+
+
+async def test_disconnect_during_sync_middleware_drops_write(fake, settings):
+    settings.MIDDLEWARE = [f"{__name__}.slow_middleware"]
+    for event in (entered, resume, finished):
+        event.clear()
+    task, disconnect = start(long_path(ApiHandler()), "POST", b"/gossip/data", WRITE)
+    await until(entered.is_set)
+    disconnect()
+    await until(lambda: not any("listen_for_disconnect" in repr(it) for it in asyncio.all_tasks()))
+    resume.set()
+    await until(finished.is_set)
+    await task
+    assert await fake.held() == []

@@ -63,3 +63,12 @@ async def test_permission_can_read_parsed_data(client, settings):
     allowed = await client.post("/gossip/data", json={"key": "drafts/a", "value": 1})
     refused = await client.post("/gossip/data", json={"key": "a", "value": 1})
     assert (allowed.status_code, refused.status_code) == (201, 403)
+
+
+async def test_project_permission_class_guards_data_but_not_probes(client, settings):
+    settings.REST_FRAMEWORK = {
+        "DEFAULT_AUTHENTICATION_CLASSES": [],
+        "DEFAULT_PERMISSION_CLASSES": ["rest_framework.permissions.IsAuthenticated"],
+    }
+    assert (await client.get("/gossip/data")).status_code == 403
+    assert (await client.get("/healthz")).status_code == 200

@@ -1,12 +1,15 @@
-"""Tests that a Consul tool doesn't change a value's type by writing back what it has read."""
+"""Writing back a value doesn't change its type, and listings don't read tombstones."""
 
 import asyncio
 
 import httpx2
 import pytest
 
+from gossip import services
 from gossip.core.errors import Unsure
 from gossip.core.replica.entries import Entry
+from gossip.runtime.interfaces import STEP
+from tests.support.fakes.counting_node import CountingNode
 from tests.support.fakes.fake_node import FakeNode
 
 
@@ -103,3 +106,30 @@ async def test_json_that_would_read_back_differently_is_refused(client, fake, bo
     assert response.json()["message"].startswith("The key 'k' holds JSON")
     assert response.json()["message"].endswith(advice)
     assert await fake.held() == [flag]
+
+
+@pytest.fixture
+def read(fake, monkeypatch):
+    fake.hold(*(Entry(f"jobs/{number}", 1, None) for number in range(5 * STEP)))
+    fake.hold(Entry("jobs/z", 1, b"1"))
+    return CountingNode(fake, monkeypatch)
+
+
+@pytest.mark.parametrize(
+    "url",
+    [
+        "/gossip/data?prefix=jobs/",
+        "/gossip/data?prefix=jobs/&limit=10",
+        "/v1/kv/jobs/?recurse",
+        "/v1/kv/jobs/?keys",
+        "/v1/kv/jobs/?keys&separator=/",
+    ],
+)
+async def test_http_listing_reads_only_live_keys(client, read, url):
+    assert "jobs/z" in (await client.get(url)).text
+    assert read.count == 1
+
+
+async def test_services_listing_reads_only_live_keys(read):
+    assert [entry.key async for entry in services.aentries(prefix="jobs/")] == ["jobs/z"]
+    assert read.count == 1

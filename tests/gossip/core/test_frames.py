@@ -23,6 +23,7 @@ from tests.support.core.frames import (
     WALL,
     Frame,
     endpoint,
+    entry,
     exchange,
     heartbeat,
     join,
@@ -271,3 +272,26 @@ def test_legacy_join_with_positive_ttl_is_logged_only_by_acceptor():
     initiator.reach(1, endpoint("p"))
     assert notices(acceptor.receive(1, frame | {"ttl": 5})) == [("input_refused", "not joined")]
     assert notices(initiator.receive(1, frame | {"ttl": 5})) == []
+
+
+def test_message_with_repeated_id_is_dropped_and_counted_as_duplicate():
+    subject, first = mesh(), sync("a", entry("first"))
+    stats = subject.node.stats
+    before = stats.messages_received
+    subject.receive(1, first)
+    subject.receive(2, sync("b", entry("second"), messageId=first["messageId"]))
+    assert subject.value("second") is None
+    assert stats.duplicates == 1
+    assert stats.messages_received == before + 1
+
+
+@pytest.mark.parametrize(
+    "frame", [heartbeat("a"), message("leave", "a", {})], ids=["heartbeat", "leave"]
+)
+def test_ignored_relay_does_not_make_original_message_a_duplicate(frame):
+    subject = mesh()
+    subject.receive(2, frame)
+    subject.receive(1, frame)
+    assert subject.node.stats.duplicates == 0
+    subject.receive(2, frame)
+    assert subject.node.stats.duplicates == 1

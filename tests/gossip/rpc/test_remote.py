@@ -5,6 +5,8 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import closing, suppress
 from time import monotonic
+from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
 
 import msgspec
 import pytest
@@ -12,14 +14,18 @@ from django.db import connections
 
 from gossip import __version__
 from gossip.core.errors import Unavailable, WriteUnanswered, WriteUnconfirmed
+from gossip.core.health import Mark
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import MemberFilter, Stats
 from gossip.rpc import client as upstream
 from gossip.rpc import protocol
+from gossip.rpc.client import RpcClient
 from gossip.rpc.protocol import Worker
-from gossip.rpc.server import RpcServer, local_address, serve_locally
+from gossip.rpc.remote import RemoteNode
+from gossip.rpc.server import Address, RpcServer, local_address, serve_locally
 from gossip.rpc.snapshot import parse, take
+from gossip.runtime.change_counters import CounterReader, Location
 from gossip.runtime.interfaces import STEP
 from gossip.runtime.scans import Scan
 from gossip.runtime.streams.watch import ChangeFilter, WatchEnded
@@ -401,3 +407,54 @@ async def test_closed_client_stops_looking_for_worker_if_cancellation_is_swallow
     await until(lambda: len(lookups) == 2)
     await client.close()
     assert lookups[1].done()
+
+
+CURRENT, IN_DATABASE = Entry("k", 2, b"2"), Entry("k", 1, b"1")
+
+
+@pytest.mark.parametrize(
+    ("connected", "ready", "stale", "expected"),
+    [
+        pytest.param(True, True, None, CURRENT, id="ready"),
+        pytest.param(True, True, Mark.BEHIND, CURRENT, id="ready but behind"),
+        pytest.param(True, False, None, CURRENT, id="not ready but in sync"),
+        pytest.param(True, False, Mark.BEHIND, IN_DATABASE, id="catching up"),
+        pytest.param(True, False, Mark.PROVISIONAL, IN_DATABASE, id="provisional"),
+        pytest.param(False, False, None, IN_DATABASE, id="disconnected"),
+    ],
+)
+async def test_blocking_read_uses_worker_unless_disconnected_or_in_initial_sync(
+    monkeypatch, connected, ready, stale, expected
+):
+    monkeypatch.setattr(RpcClient, "connected", connected)
+    monkeypatch.setattr(RemoteNode, "ready", ready)
+    remote = RemoteNode(AsyncMock(), None)
+    remote.client.stale = stale
+    remote.in_other_thread = lambda: Mock(peek_many=lambda _: {"k": CURRENT})
+    monkeypatch.setattr(remote.stored, "get_now", lambda _: [IN_DATABASE])
+    assert remote.get_now(["k"]) == [expected]
+    await remote.close()
+
+
+async def test_entries_stay_cached_until_connection_closes(monkeypatch):
+    # A process can't read its own change counters, so both sides of them are fakes.
+    counters = SimpleNamespace(
+        location=lambda: Location(1, 1, "name", 1),
+        extend=lambda _: None,
+        count=lambda _: 0,
+        valid=True,
+    )
+    monkeypatch.setattr(CounterReader, "open", lambda *_: counters)
+    server = RpcServer(Listening(), FakeNode(), "secret", counters=counters)
+    address = Address(1, "127.0.0.1", await server.open("127.0.0.1"), "secret")
+    remote = RemoteNode(AsyncMock(return_value=address), None)
+    try:
+        await remote.client.begin()
+        await remote.write("a", b"1")
+        entry = await remote.get("a")
+        await remote.get("missing")
+        assert remote.peek_many(["a", "missing"]) == {"a": entry}
+    finally:
+        await remote.close()
+        await server.close()
+    assert remote.peek_many(["a"]) is None

@@ -1,4 +1,4 @@
-"""The socket in the data directory of a node."""
+"""The socket in the data directory of a node, and the closing of its server."""
 
 import asyncio
 import gc
@@ -7,14 +7,19 @@ import socket
 import sys
 from contextlib import ExitStack
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from structlog.testing import capture_logs
 
-from gossip.rpc.server import SOCKET, RpcServer, serve_locally
+from gossip.core.errors import Unavailable
+from gossip.rpc.client import RpcClient
+from gossip.rpc.protocol import Worker
+from gossip.rpc.server import SOCKET, Address, RpcServer, serve_locally
 from gossip.utils.unix_sockets import connected_socket
 from tests.support.fakes.fake_hub import Listening
 from tests.support.fakes.fake_node import FakeNode
+from tests.support.waiting import until
 
 
 async def test_failure_to_create_unix_socket_is_logged_but_not_fatal(
@@ -99,3 +104,22 @@ def test_connection_that_arrives_while_server_closes_does_not_outlive_it(
         gc.collect()
     assert tracebacks == []
     assert [str(warning.message) for warning in recwarn] == []
+
+
+async def test_close_cancels_call_that_outlasts_timeout(monkeypatch):
+    monkeypatch.setattr("gossip.rpc.server.STOP_TIMEOUT", 0.001)
+    node, result = FakeNode(), asyncio.Future()
+    node.absent = Mock(return_value=result)
+    server = RpcServer(Listening(), node, "secret")
+    address = Address(1, "127.0.0.1", await server.open("127.0.0.1"), "secret")
+    client = RpcClient(AsyncMock(return_value=address))
+    try:
+        await client.begin()
+        call = asyncio.create_task(client.call(Worker.absent))
+        await until(lambda: node.absent.called)
+        await server.close()
+        assert result.cancelled()
+        with pytest.raises(Unavailable):
+            await call
+    finally:
+        await client.close()

@@ -54,6 +54,7 @@ from gossip.runtime.driver import SLICE_EVENTS, Driver
 from gossip.runtime.interfaces import DialRefused, Hub, TakenOver
 from gossip.runtime.message_queue import SendRefused
 from gossip.runtime.streams.watch import ChangeFilter, ChangeKind, Watch
+from tests.gossip.runtime.engine_with_fakes import World
 from tests.support.fakes.runtime_fakes import (
     MemoryJournal,
     MemoryWire,
@@ -605,3 +606,19 @@ async def test_driver_stops_if_it_finds_that_another_process_took_over() -> None
         await asyncio.wait_for(task, DEADLINE)
     assert node.events == []
     await driver.close()
+
+
+class SlowWire(MemoryWire):
+    async def close(self, code, reason):
+        await asyncio.sleep(0.005)
+        await super().close(code, reason)
+
+
+async def test_shutdown_waits_for_slow_close_frame(monkeypatch):
+    monkeypatch.setattr("gossip.runtime.driver.SHUTDOWN_TIMEOUT", 0)
+    monkeypatch.setattr("gossip.runtime.driver.GOODBYE_TIMEOUT", DEADLINE)
+    world, wire = World(), SlowWire()
+    await world.start()
+    world.engine.hub.opened(wire)
+    await world.engine.finish()
+    assert wire.closed_with is not None

@@ -2,6 +2,7 @@ import asyncio
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 import pytest_asyncio
@@ -381,3 +382,20 @@ async def test_shutdown_during_hung_ownership_check_finishes_without_leaving_clu
     await asyncio.wait_for(world.engine.finish(), 4)
     assert StopRequested() not in world.node.events
     assert world.journal.closed
+
+
+@pytest.mark.slow
+async def test_journal_crash_during_shutdown_releases_node_once(monkeypatch):
+    monkeypatch.setattr(registry, "unregister", unregister := Mock(wraps=registry.unregister))
+    world = World()
+    await world.start()
+    write = await world.pending_write()
+    with capture_logs() as logs:
+        finishing = asyncio.create_task(world.engine.finish())
+        await until(lambda: any(line["event"] == "stopping" for line in logs))
+        world.journal.refuse("disk error")
+        world.journal.fail(ZeroDivisionError())
+        await world.engine.wait_failed()
+        await asyncio.gather(finishing, world.engine.finish())
+    await asyncio.gather(write, return_exceptions=True)
+    unregister.assert_called_once()

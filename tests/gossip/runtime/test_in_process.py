@@ -1,13 +1,16 @@
-"""Concurrent `entries` listings are throttled, so that they don't monopolize the event loop."""
+"""The limits that keep large reads from monopolizing the event loop."""
 
 import asyncio
 
 import pytest
 
 from gossip.core.machine.events import KeyWrite
+from gossip.core.replica.entries import Entry
+from gossip.core.replica.steps import BULK_BYTES
 from gossip.runtime.in_process import STEPS_AT_ONCE
 from gossip.runtime.interfaces import STEP
 from gossip.runtime.scans import Scan
+from tests.gossip.runtime.engine_with_fakes import World
 from tests.support.fakes.node_interfaces import in_process
 from tests.support.waiting import DEADLINE
 
@@ -91,3 +94,14 @@ async def test_stalled_listing_lets_go_of_overwritten_values(monkeypatch) -> Non
         await made.interface.batch(writes(range(200), 2))
         rest = [entry.value[0] async for step in listing for entry in step]
         assert rest == [2] * (200 - len(first))
+
+
+async def test_get_many_stops_when_values_reach_size_limit():
+    world, half = World(), bytes(BULK_BYTES // 2)
+    world.node.held = {key: Entry(key, 1, None if key == "b" else half) for key in "abcd"}
+    await world.start()
+    try:
+        found = await world.engine.interface.get_many(["missing", *"abcd"])
+    finally:
+        await world.engine.finish()
+    assert [entry and entry.key for entry in found] == [None, "a", "b", "c"]

@@ -1,6 +1,7 @@
 """Tests how `MessageQueue` blocks, orders and limits outgoing messages during congestion."""
 
 import asyncio
+import weakref
 
 import pytest
 
@@ -123,3 +124,33 @@ async def test_full_destination_queue_rejects_send_and_close_fails_blocked_sends
     node.senders.close()
     assert await refusal(waiting) == "stopping"
     assert await refusal(asyncio.create_task(node.senders.send([]))) == "stopping"
+
+
+class Destination(str):
+    """A member ID that supports weak references, so that a test can see when it is released."""
+
+
+class CongestedNode:
+    congested = True
+
+    def unreachable(self, to):
+        return None
+
+    def must_wait(self, to):
+        return True
+
+
+async def test_destination_is_released_after_blocked_send_finishes():
+    node = CongestedNode()
+    queue = MessageQueue(node, lambda: None)
+    destination = Destination("peer")
+    reference = weakref.ref(destination)
+    sending = asyncio.create_task(queue.send([Outgoing("topic", b"1", destination)]))
+    del destination
+    await asyncio.sleep(0)
+    assert len(queue) == 1
+    node.congested = False
+    queue.admit()
+    await sending
+    assert len(queue.take().messages) == 1
+    assert reference() is None

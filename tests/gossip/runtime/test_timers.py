@@ -1,5 +1,6 @@
 import asyncio
 import time
+import weakref
 
 from structlog.testing import capture_logs
 
@@ -66,3 +67,18 @@ async def test_blocked_event_loop_logs_one_warning_with_remedy(monkeypatch):
     [line] = logs
     assert line["event"] == "loop_held_up"
     assert "rungossip --no-web" in line["remedy"]
+
+
+class Name(str):
+    """A string that supports weak references."""
+
+    __slots__ = ("__weakref__",)
+
+
+async def test_fired_timer_is_released():
+    fired, name = asyncio.Event(), Name("round")
+    timers, reference = Timers(lambda _: fired.set()), weakref.ref(name)
+    timers.set(SetTimer(name, 1, instant().monotonic))
+    del name
+    await until(fired.is_set)
+    assert reference() is None

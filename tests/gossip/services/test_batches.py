@@ -10,7 +10,9 @@ import msgspec
 import pytest
 
 from gossip import services
+from gossip.core.machine.events import KeyWrite
 from gossip.services import LIMITS, Absent, Entry, EntryFault, Write
+from gossip.services.batches import batched
 from gossip.testing import memory_node
 
 
@@ -128,3 +130,23 @@ def test_delete_prefix_finishes_all_batches_before_raising_unconfirmed(call: Any
         with pytest.raises(services.WriteUnconfirmed, match="not confirmed by down"):
             call("delete_prefix", "p/", copies="all")
         assert state() == {}
+
+
+HALF = LIMITS.batch_bytes // 2
+
+
+@pytest.mark.parametrize(
+    ("sizes", "lengths"),
+    [
+        ([], []),
+        ([HALF, HALF], [2]),
+        ([HALF, HALF + 1], [1, 1]),
+        ([HALF] * 5, [2, 2, 1]),
+        ([2] * LIMITS.batch_keys, [LIMITS.batch_keys]),
+        ([2] * (LIMITS.batch_keys + 1), [LIMITS.batch_keys, 1]),
+    ],
+    ids=["empty", "byte limit", "extra byte", "several parts", "key limit", "extra key"],
+)
+def test_writes_are_split_only_beyond_batch_limits(sizes, lengths):
+    writes = [KeyWrite("k", b"1" * (size - 1)) for size in sizes]
+    assert [len(part) for part in batched(writes)] == lengths

@@ -1,10 +1,11 @@
-"""How the iteration of the synchronous `listen()` waits and ends."""
+"""How a listener waits for messages, and how it ends."""
 
 import asyncio
 
 import pytest
 
 from gossip import services
+from tests.support.waiting import until
 
 
 async def test_iteration_ends_without_error_when_node_stops(fake):
@@ -38,3 +39,22 @@ async def test_iteration_ends_if_node_cancels_read(fake, monkeypatch):
     monkeypatch.setattr(services.Subscription, "batch", batch)
     with await asyncio.to_thread(services.listen) as messages:
         assert await asyncio.to_thread(list, messages) == []
+
+
+WAIT = 59
+
+
+async def test_closing_listener_cancels_timer(fake, monkeypatch):
+    timers, call_later = [], fake.loop.call_later
+
+    def recording(delay, *arguments, **options):
+        timer = call_later(delay, *arguments, **options)
+        if delay == WAIT:
+            timers.append(timer)
+        return timer
+
+    monkeypatch.setattr(fake.loop, "call_later", recording)
+    with await asyncio.to_thread(services.listen, wait=WAIT):
+        [timer] = timers
+        assert not timer.cancelled()
+    await until(timer.cancelled)

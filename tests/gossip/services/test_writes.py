@@ -1,9 +1,9 @@
-"""The `effect` of `UnknownKey`, which tells whether deleting a missing key stored a tombstone."""
+"""Deleting a key that is missing, or whose stored entry is damaged."""
 
 import pytest
 
 from gossip import services
-from gossip.core.errors import Unavailable, WriteRefused
+from gossip.core.errors import Unavailable, Unsure, WriteRefused
 from gossip.core.replica.entries import Entry
 from gossip.runtime.write_queue import Written
 
@@ -62,3 +62,11 @@ async def test_other_refusal_of_delete_is_raised(fake):
     fake.refusal = WriteRefused("quota", "the quota is used up", "k")
     with pytest.raises(WriteRefused, match="quota"):
         await services.adelete("k")
+
+
+async def test_damaged_key_can_be_deleted(fake):
+    fake.unavailable = Unsure("damaged", "the stored entry is damaged")
+    await services.adelete("k")
+    fake.unavailable = None
+    [entry] = await fake.held()
+    assert entry.deleted

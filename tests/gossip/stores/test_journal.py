@@ -1,12 +1,14 @@
 """`DatabaseJournal` with a real database: failures, takeovers and group commit."""
 
 import asyncio
+import signal
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import pytest
 from django.db import connections
+from pytest_django import DjangoDbBlocker
 from structlog.testing import capture_logs
 
 from gossip.core.machine.events import RequestId
@@ -17,15 +19,19 @@ from gossip.runtime.history import Record
 from gossip.runtime.interfaces import EpochOver
 from gossip.stores import journal as module
 from gossip.stores import transactions
-from gossip.stores.loading import begin_epoch
+from gossip.stores.loading import begin_epoch, load_entries, load_peers
+from gossip.stores.migrating import prepare_database
 from gossip.stores.rows import upsert_entries
+from tests.gossip.stores.crashing import DIES_IN, STEPS
 from tests.gossip.stores.databases import (
+    database_at,
     every_connection,
     execute,
     locked,
     paused_transactions,
 )
 from tests.gossip.stores.journals import Answers, opened, running, stored
+from tests.support.child_process import clean_environment, run_python
 from tests.support.waiting import DEADLINE, until
 
 
@@ -385,3 +391,34 @@ async def test_new_entry_from_peer_does_not_trigger_early_retry_after_database_f
         await asyncio.sleep(6 * module.GATHER_DELAY)
         assert await stored(alias) == {}
     assert set(await stored(alias)) == {"first", "second"}
+
+
+def crash(step: str, data_dir: Path) -> list[str]:
+    """Crash at this step; return the keys whose writes were acknowledged."""
+    env = clean_environment(
+        DJANGO_SETTINGS_MODULE="gossipnode.settings", GOSSIP_DATA_DIR=str(data_dir)
+    )
+    ended = run_python("-m", "tests.gossip.stores.crashing", step, env=env, status=-signal.SIGKILL)
+    return ended.stdout.split()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("step", STEPS)
+def test_crash_before_or_after_commit_leaves_no_partial_transaction(
+    step: str, tmp_path: Path, django_db_blocker: DjangoDbBlocker
+) -> None:
+    acknowledged = crash(step, tmp_path)
+    with django_db_blocker.unblock(), database_at(tmp_path / "gossip.sqlite3") as alias:
+        prepare_database(alias=alias)
+        begin_epoch("me", 1, alias=alias)
+        entries = {entry.key for batch in load_entries(alias=alias) for entry in batch}
+        peers = {peer.node_id for peer in load_peers(alias=alias)}
+    assert set(acknowledged) <= entries
+    durable = DIES_IN - 1 if step == "before the commit" else DIES_IN
+    numbers = range(1, durable + 1)
+    assert entries == {
+        *(f"mine-{number}" for number in numbers),
+        *(f"learned-{number}" for number in numbers),
+        f"gone-{durable}",
+    }
+    assert peers == {f"peer-{durable}"}

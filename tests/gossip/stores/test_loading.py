@@ -1,4 +1,7 @@
+import tracemalloc
+from collections import deque
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -8,7 +11,9 @@ from structlog.testing import capture_logs
 
 from gossip.core.errors import ConfigurationError
 from gossip.core.replica.entries import Entry
-from gossip.stores.loading import begin_epoch, load_entries, load_peers
+from gossip.formats.spool import Spool
+from gossip.stores.archive import export_chunks, merge, with_stored
+from gossip.stores.loading import begin_epoch, load_entries, load_peers, restore_entries
 from gossip.stores.migrating import prepare_database
 from gossip.stores.rows import upsert_entries
 from tests.gossip.stores.databases import execute
@@ -140,3 +145,56 @@ def test_late_chunk_of_listing_costs_sqlite_no_more_than_first(alias: str) -> No
             next(load_entries(10, after=after, alias=alias))
         costs.append(len(ticks))
     assert 0 < costs[1] < 2 * costs[0]
+
+
+COUNT = 120
+VALUE = b'"%b"' % (b"x" * 130_000)
+KEYS = [f"{number:03}" for number in range(COUNT)]
+
+
+def large(version=2):
+    """Yield large entries that each have a separate copy of the value, as if read from a file."""
+    return (Entry(key, version, bytes(bytearray(VALUE))) for key in KEYS)
+
+
+def spooled(_alias):
+    with closing(Spool()) as spool:
+        for entry in large():
+            spool.add(entry, 1, by_version=True)
+        yield from spool
+
+
+WORK = {
+    "start": lambda alias: restore_entries(alias=alias),
+    "export": lambda alias: export_chunks(alias=alias),
+    "spool": spooled,
+    "import": lambda alias: merge(large(3), alias=alias),
+    "import of small, older values": lambda alias: merge(
+        (Entry(key, 1, b"1") for key in KEYS), alias=alias
+    ),
+    "comparison": lambda alias: with_stored((Entry(key, 1, b"1") for key in KEYS), alias=alias),
+    "commit": lambda alias: [upsert_entries(alias, [Entry(key, 3, VALUE) for key in KEYS])],
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("work", WORK)
+def test_bulk_operations_keep_few_large_values_in_memory(either, work):
+    upsert_entries(either, large())
+    tracemalloc.start()
+    try:
+        deque(WORK[work](either), maxlen=0)
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak < COUNT * len(VALUE) / 2
+
+
+@pytest.mark.slow
+def test_chunks_cut_short_by_size_limit_skip_no_entries(either):
+    upsert_entries(either, large())
+    for steps in (load_entries(alias=either), restore_entries(alias=either)):
+        assert [entry.key for step in steps for entry in step] == KEYS
+    pairs = with_stored((Entry(key, 1, b"1") for key in ("absent", *KEYS)), alias=either)
+    found = [(entry.key, stored and stored.version) for entry, stored in pairs]
+    assert sorted(found) == [*((key, 2) for key in KEYS), ("absent", None)]

@@ -5,7 +5,7 @@ from django.db import connections, transaction
 from structlog.testing import capture_logs
 
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.tombstone_hashes import TombstoneHashes
+from gossip.core.replica.tombstone_hashes import RECORD_BYTES, TombstoneHashes
 from gossip.models import HashBlockRow
 from gossip.stores import archive, tombstone_hashes
 from gossip.stores.backlog import BacklogBatch
@@ -92,3 +92,31 @@ def test_import_is_compared_with_old_database_without_table_of_hashes(alias):
     upsert_entries(alias, [stored])
     execute(alias, "DROP TABLE gossip_hash_block")
     assert dict(archive.with_stored([changed, new], alias=alias)) == {changed: stored, new: None}
+
+
+@pytest.fixture
+def small_blocks(monkeypatch):
+    monkeypatch.setattr(tombstone_hashes, "_HASHES_PER_BLOCK", 2)
+
+
+def append(alias, keys):
+    tombstone_hashes.append_hashes(alias, [Entry(key, 1, None) for key in keys])
+
+
+def blocks(alias):
+    return list(HashBlockRow.objects.using(alias).order_by("id").values_list("id", "content"))
+
+
+@pytest.mark.usefixtures("small_blocks")
+def test_partly_filled_block_is_filled_first(alias):
+    append(alias, "a")
+    append(alias, "bc")
+    assert [len(content) // RECORD_BYTES for _, content in blocks(alias)] == [2, 1]
+
+
+@pytest.mark.usefixtures("small_blocks")
+def test_full_block_is_not_rewritten(alias):
+    append(alias, "ab")
+    [full] = blocks(alias)
+    append(alias, "c")
+    assert blocks(alias)[0] == full

@@ -1,20 +1,23 @@
-"""Tests `HttpFetcher` against a real HTTP server."""
+"""Tests `HttpFetcher` against real HTTP and HTTPS servers."""
 
 import asyncio
 import socket
+import ssl
 import struct
 from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 
 from gossip.conf.parsers import HostRule
 from gossip.core.machine.effects import Fetch
 from gossip.runtime.interfaces import FetchRefused
-from gossip.transport.fetcher import READ_SIZE, HttpFetcher
+from gossip.transport.fetcher import LARGE_AT_ONCE, LARGE_BYTES, MIN_RATE, READ_SIZE, HttpFetcher
 from gossip.transport.resolver import Resolver
 from tests.gossip.transport.fetching import BODY, MOST, Pinned
 from tests.support.fakes.loop_clock import advance_clock
 from tests.support.network.ports import free_port
+from tests.support.servers.certificate import certified
 from tests.support.servers.raw_http_server import answer, chunked, chunks, http_peer, sized
 from tests.support.waiting import DEADLINE, until
 
@@ -237,4 +240,95 @@ async def test_fetcher_does_not_connect_to_forbidden_address(
     async with http_peer(sized(BODY)) as peer:
         effect = fetch(peer.port, "localhost", loopback_allowed=loopback_allowed)
         assert reason in await refusal(effect, HttpFetcher(Resolver(deny=deny)))
+    assert peer.requests == []
+
+
+async def test_fetch_timeout_grows_with_bytes_received(monkeypatch) -> None:
+    # At this rate, the first part extends the timeout of 500 seconds by 1,000 seconds.
+    monkeypatch.setattr("gossip.transport.fetcher.MIN_RATE", 1)
+    part = b"x" * 1_000
+    head = answer(b"", f"Content-Length: {2 * len(part)}")
+
+    async def let_fetcher_run() -> None:
+        # Count iterations of the event loop, because a pause could use up a single long sleep.
+        for _ in range(20):
+            await asyncio.sleep(0.001)
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(head + part)
+        await let_fetcher_run()
+        advance_clock(600)
+        await let_fetcher_run()
+        writer.write(part)
+        await writer.drain()
+        writer.close()
+
+    server = await asyncio.start_server(serve, "127.0.0.1", 0)
+    async with server:
+        port = server.sockets[0].getsockname()[1]
+        fetch = Fetch(f"http://127.0.0.1:{port}/gossip/state", True, 10 * MIN_RATE)
+        assert await HttpFetcher(Resolver(), timeout=500)(fetch) == 2 * part
+
+
+async def test_stalled_large_downloads_do_not_block_small_fetch() -> None:
+    go_on, size = asyncio.Event(), LARGE_BYTES + 2 * MIN_RATE
+    arrived = 0
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        nonlocal arrived
+        request = await reader.readuntil(b"\r\n\r\n")
+        if b"small" in request:
+            writer.write(sized(b"{}"))
+        else:
+            writer.write(answer(b"x" * (LARGE_BYTES + 1), f"Content-Length: {size}"))
+            arrived += 1
+            await go_on.wait()
+            writer.write(b"x" * (size - LARGE_BYTES - 1))
+        await writer.drain()
+        writer.close()
+
+    server = await asyncio.start_server(serve, "127.0.0.1", 0)
+    async with server:
+        url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        fetcher = HttpFetcher(Resolver(), timeout=5)
+        large = [
+            asyncio.create_task(fetcher(Fetch(f"{url}/large", True, size)))
+            for _ in range(LARGE_AT_ONCE + 1)
+        ]
+        await until(lambda: arrived == len(large))
+        assert await fetcher(Fetch(f"{url}/small", True, size)) == b"{}"
+        go_on.set()
+        assert [len(body) for body in await asyncio.gather(*large)] == [size] * len(large)
+
+
+@pytest.fixture
+def tls(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ssl.SSLContext:
+    """The context of a server named `peer.invalid`, whose certificate this process trusts."""
+    file = certified("peer.invalid", tmp_path)
+    monkeypatch.setenv("SSL_CERT_FILE", str(file))
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(file)
+    return context
+
+
+async def test_https_fetch_sends_url_host_name_as_sni(tls: ssl.SSLContext) -> None:
+    names: list[str | None] = []
+
+    def remember(_: ssl.SSLObject, name: str | None, __: ssl.SSLContext) -> None:
+        names.append(name)
+
+    tls.sni_callback = remember
+    async with http_peer(sized(BODY), tls=tls) as peer:
+        effect = Fetch(f"https://peer.invalid:{peer.port}/", loopback_allowed=True, most=MOST)
+        assert await HttpFetcher(Pinned("127.0.0.1"))(effect) == BODY
+    assert names == ["peer.invalid"]
+
+
+@pytest.mark.parametrize("host", ["other.invalid", "127.0.0.1"])
+async def test_certificate_for_wrong_host_name_is_rejected(tls: ssl.SSLContext, host: str) -> None:
+    async with http_peer(sized(BODY), tls=tls) as peer:
+        effect = Fetch(f"https://{host}:{peer.port}/", loopback_allowed=True, most=MOST)
+        with pytest.raises(FetchRefused, match="certificate"):
+            await HttpFetcher(Pinned("127.0.0.1"))(effect)
     assert peer.requests == []

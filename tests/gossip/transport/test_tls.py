@@ -339,3 +339,9 @@ def test_node_without_certificate_does_not_load_x509() -> None:
         "print('cryptography.x509' in sys.modules)"
     )
     assert run_python("-c", code).stdout == "False\n"
+
+
+def test_missing_key_file_error_includes_setting(tmp_path):
+    certificate = certified("node.example", tmp_path)
+    with pytest.raises(ConfigurationError, match=r"GOSSIP_TLS_KEY_FILE.*missing\.key"):
+        server_tls(certificate, tmp_path / "missing.key")

@@ -1,14 +1,17 @@
 """The `effect`, `reason` and `hint` of the client's exceptions, and errors that name a proxy."""
 
+import asyncio
 import os
 import ssl
 
 import httpx2
 import pytest
+from httpcore2._trace import Trace
 
 from gossip.texts.http_errors import REASONS, error_json
 from gossipnode.client import (
     AnswerLost,
+    AsyncClient,
     BadRequest,
     ClientError,
     Congested,
@@ -228,3 +231,22 @@ def test_conditional_or_single_url_write_is_not_repeated_after_503_from_gateway(
     with pytest.raises(Unavailable):
         connect([server.url, other_server.url][:urls]).set("k", 1, **condition)
     assert (len(server.requests), other_server.requests) == (1, [])
+
+
+@pytest.mark.parametrize("renamed", ["send_request_headers", "_"], ids=["one event", "all events"])
+async def test_closing_client_after_sending_write_reports_unknown_effect(renamed, monkeypatch):
+    original = Trace.atrace
+    monkeypatch.setattr(
+        Trace, "atrace", lambda self, name, info: original(self, name.replace(renamed, "x"), info)
+    )
+    accepted = asyncio.Queue()
+    server = await asyncio.start_server(lambda *pair: accepted.put_nowait(pair), "127.0.0.1", 0)
+    async with server:
+        client = AsyncClient(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}")
+        write = asyncio.create_task(client.set("k", 1))
+        reader, writer = await accepted.get()
+        await reader.readuntil(b"\r\n\r\n")
+        await client.close()
+        [error] = await asyncio.gather(write, return_exceptions=True)
+        writer.close()
+    assert (type(error), error.effect) == (AnswerLost, "unknown")

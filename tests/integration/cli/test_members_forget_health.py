@@ -100,3 +100,14 @@ def test_forget_shows_name_or_address_on_terminal(tmp_path: Path, name: str) -> 
         eventually(lambda: first.client.statuses()[gone] == "lost")
         shown = on_terminal(script.environment, "forget", "--lost").output
         assert shown.strip() == f"forgot {gone} ({name or urlsplit(second.url).netloc})"
+
+
+@pytest.mark.parametrize(("status", "cleanup"), [("inactive", "60000"), ("absent", "1000")])
+def test_forget_picks_stopped_member_instead_of_running_namesake(tmp_path, status, cleanup):
+    settings = {"GOSSIP_NODE_NAME": "twin", "GOSSIP_CLEANUP_TIMEOUT": cleanup}
+    with Cluster(tmp_path, 2, settings=settings) as (running, stopped):
+        script, gone = Script(url(running), tmp_path), stopped.client.node_id()
+        stopped.stop()
+        eventually(lambda: gone in script("members", "--status", status).output)
+        assert script("forget", "twin") == Ended(0, f"forgot {gone}\n")
+        eventually(lambda: gone not in script("members", "--status", "absent").output)

@@ -1,5 +1,7 @@
 """Responses of the HTTP API to a malformed batch, and to a node that can't answer in full."""
 
+import pytest
+
 from gossip.core.errors import Unavailable, WriteRefused
 from tests.gossip.api.event_clients import following
 
@@ -32,3 +34,16 @@ async def test_event_stream_ends_with_reason_if_node_fails_before_listing(fake):
     ended = await follower.finish()
     assert ended.kind == "end"
     assert ended.data["reason"] == "refused"
+
+
+async def test_export_is_refused_if_data_is_incomplete_without_health_problem(client, fake):
+    fake.set_overview(complete=False)
+    response = await client.get("/gossip/export")
+    assert response.status_code == 503
+    assert "export would omit keys" in response.json()["message"]
+
+
+@pytest.mark.parametrize("state", [{"complete": False}, {"damaged": 1}], ids=["behind", "damaged"])
+async def test_partial_export_is_served_although_keys_are_missing(client, fake, state):
+    fake.set_overview(**state)
+    assert (await client.get("/gossip/export?partial=true")).status_code == 200

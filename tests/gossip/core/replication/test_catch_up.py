@@ -3,15 +3,18 @@
 These cases involve legacy nodes or a load balancer.
 """
 
+import pytest
+
 from gossip.core.machine.effects import Effect, StoreSyncStatus
-from gossip.core.machine.events import DialFailed, Started, SyncStatusStored
+from gossip.core.machine.events import DialFailed, KeyWrite, Started, SyncStatusStored
 from gossip.core.replica.conditions import Absent
-from gossip.core.replica.sync_status import NEW
+from gossip.core.replica.sync_status import NEW, SyncStatus
 from gossip.core.replication.bootstrap import SEARCH_TIME
 from gossip.core.replication.catch_up import CATCH_UP_TIMEOUT
 from tests.support.core.core_harness import BOOTSTRAP, Subject, commits, dials, replies
-from tests.support.core.frames import WALL, exchange, join, root
+from tests.support.core.frames import WALL, exchange, join, record, root, row
 from tests.support.core.legacy_state import STATE, alive, answer, counting, fetches, keys, state
+from tests.support.core.member_table import deliver_rows
 
 
 def new() -> Subject:
@@ -116,3 +119,34 @@ def test_new_node_catches_up_although_one_legacy_node_stays_unreadable() -> None
         store(subject, effects)
     assert subject.node.stale is None
     assert subject.reasons()[0].startswith("fetch: Can't download the data of the legacy node q.")
+
+
+@pytest.mark.parametrize("all_connected", [True, False])
+def test_write_to_all_members_after_member_list_reset_waits_for_every_connection(all_connected):
+    subject = Subject(started=False)
+    subject.handle(Started(WALL, sync_status=SyncStatus(forgot_members=True)))
+    subject.accept(1)
+    frame = join("a")
+    frame["data"]["root"] = root(0, 0)
+    subject.receive(1, frame)
+    deliver_rows(subject, row(record("b")))
+    if all_connected:
+        subject.joined(2, "b")
+    subject.wait(2.0)
+    _, effects = subject.begin_batch(KeyWrite("k", b"1"), copies="all")
+    assert bool(commits(effects)) == all_connected
+    assert all("name or ID has changed" in reply.detail for reply in replies(effects))
+
+
+@pytest.mark.parametrize("lists_differ", [False, True])
+def test_new_node_does_not_bootstrap_before_pulling_differing_member_list(lists_differ):
+    subject = Subject(started=False, bootstrap=(BOOTSTRAP,))
+    subject.handle(Started(WALL, sync_status=NEW))
+    subject.reach(1, BOOTSTRAP)
+    frame = join("boot")
+    frame["data"]["root"] = root(0, 0) | {"stage": "searching"}
+    if lists_differ:
+        frame["data"]["mroot"] = root(1)
+    subject.receive(1, frame)
+    subject.wait(1.0)
+    assert subject.node.ready != lists_differ

@@ -6,12 +6,14 @@ from msgspec.structs import replace
 from gossip.core.fields import to_json
 from gossip.core.machine.effects import Reply
 from gossip.core.machine.events import FrameReceived, LinkId
+from gossip.core.members.record import bound_id
 from gossip.core.replica.entries import SIGNATURE_LENGTH, Entry
+from gossip.core.replication.owned_keys import is_forged
 from gossip.core.trust.admission_rules import Admission
 from tests.gossip.core.replication.owned_keys import KEY, write
-from tests.support.core.core_handshake import DIALER, LINK, Meeting, rules
-from tests.support.core.core_harness import Subject, mesh, stored
-from tests.support.core.frames import WALL, sync
+from tests.support.core.core_handshake import DIALER, LINK, Meeting, node, rules
+from tests.support.core.core_harness import Subject, commits, mesh, stored
+from tests.support.core.frames import WALL, entry, key_of, sync
 
 
 @pytest.fixture
@@ -52,8 +54,8 @@ def test_a_member_cannot_forge_an_entry_of_another_node(meeting: Meeting) -> Non
         Entry(KEY, signed.version + 1, b"2", signature=signed.signature[::-1]),
         Entry(KEY, WALL + 10**9, b"2"),
     ]
-    for entry in forged:
-        meeting.acceptor.receive(LINK, sync(DIALER, entry))
+    for forgery in forged:
+        meeting.acceptor.receive(LINK, sync(DIALER, forgery))
     meeting.acceptor.wait(5)
     assert (meeting.acceptor.value(KEY), meeting.acceptor.value(other)) == (b"1", None)
     assert meeting.acceptor.refused["owner"] == len(forged)
@@ -113,3 +115,19 @@ def test_fewer_entries_are_merged_per_time_slice_if_entries_are_signed() -> None
         meeting.dialer.write(key, b"1")
     frame = to_json(sync("a", *map(meeting.dialer.node.get, keys)))
     assert 0 < len(stored(mesh().step(FrameReceived(LinkId(1), frame)))) < len(keys)
+
+
+@pytest.mark.parametrize("mode", list(Admission))
+def test_key_of_another_node_is_writable_only_if_admission_is_off(mode):
+    _, effects = node("writer", rules(mode)).begin(f"@0x{'a' * 64}/status", b"1")
+    assert bool(commits(effects)) == (mode is Admission.OFF)
+
+
+OWNERS_KEY = f"@{bound_id(bytes.fromhex(key_of('owner').public))}/k"
+
+
+@pytest.mark.parametrize(
+    "signature", ["A", "!" * 128, "é" * 128], ids=["cut", "symbols", "accents"]
+)
+def test_owned_entry_is_forged_if_signature_is_not_base64(signature):
+    assert is_forged(entry(OWNERS_KEY, signature=signature), None, WALL)

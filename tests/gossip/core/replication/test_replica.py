@@ -6,10 +6,12 @@ from gossip.core.limits import Limits
 from gossip.core.machine.events import LinkBlocked, LinkId, LinkWritable, Started
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.spread.broadcast import PAGE
 from tests.support.core.core_harness import (
     Subject,
     closed,
+    commits,
     hops,
     mesh,
     pushed,
@@ -25,11 +27,12 @@ from tests.support.core.frames import (
     heartbeat,
     message,
     parts,
+    record,
     row,
     sync,
     wire,
 )
-from tests.support.core.member_table import GONE, deliver_rows, later
+from tests.support.core.member_table import DAY, GONE, deliver_rows, later, quiet
 
 # Entries from peers
 
@@ -331,3 +334,38 @@ def test_a_page_with_the_largest_entry_fits_a_frame() -> None:
     # `Subject` asserts that every frame fits. Make sure that the cases cover both sides of the page
     # limit.
     assert together == [True, True, False, False]
+
+
+@pytest.mark.parametrize(("version", "warnings"), [(WALL, 0), (WALL + 365 * DAY, 1)])
+def test_health_warns_about_stored_entry_with_version_in_future(version, warnings):
+    subject = Subject()
+    subject.hold(entry(version=version))
+    assert sum("far ahead" in reason for reason in subject.reasons()) == warnings
+
+
+def test_local_write_that_wins_version_tie_is_republished_for_legacy_peer():
+    subject = Subject()
+    subject.legacy(1, "p")
+    request, effects = subject.begin("k", b"1")
+    [ours] = commits(effects)
+    rivals = (Entry("k", ours.version, b"%d" % number) for number in range(2, 1_000))
+    subject.receive(1, sync("p", next(filter(ours.supersedes, rivals))))
+    [republished] = stored(subject.commit(request))
+    assert republished.version == ours.version + 1
+    assert republished.raw == b"1"
+
+
+@pytest.mark.parametrize(
+    ("lost_member", "peer", "kept"),
+    [(True, False, True), (True, True, False), (False, False, False)],
+)
+def test_quota_shortfall_outlasts_two_minutes_only_if_all_members_are_unreachable(
+    lost_member, peer, kept
+):
+    subject = quiet(started=False)
+    members = (record("x"),) if lost_member else ()
+    subject.handle(Started(WALL, members, SyncStatus(shortfall=True)))
+    if peer:
+        subject.joined(1, "a")
+    subject.wait(125.0)
+    assert subject.node._context.sync_status.shortfall == kept

@@ -9,7 +9,7 @@ from gossip.core.machine.effects import NoticeKind, StorePeer
 from gossip.core.machine.events import DialFailed, Started
 from gossip.core.members.record import SIGNATURE_LENGTH, unseal
 from gossip.core.replica.entries import Entry
-from gossip.core.roster.member import read_row, record_of
+from gossip.core.roster.member import read_row, read_stored, record_of
 from tests.support.core.core_harness import Subject, dials, forgotten, notices
 from tests.support.core.frames import WALL, endpoint, exchange, heartbeat, record, row
 from tests.support.core.member_table import (
@@ -369,3 +369,10 @@ def test_second_pass_over_departed_and_listed_members_verifies_no_signature():
 @pytest.mark.parametrize("cached", [read_row, unseal])
 def test_cache_keeps_only_few_thousand_outdated_records(cached):
     assert cached.cache_info().maxsize < 5_000
+
+
+@pytest.mark.parametrize("saved", [None, "{damaged"])
+def test_member_without_readable_entry_keeps_only_descriptor(saved):
+    row, descriptor = read_stored(record("a", last_seen=WALL, row=saved))
+    assert row is None
+    assert descriptor == record("a")

@@ -6,9 +6,10 @@ from gossip.core.fields import to_json
 from gossip.core.machine.context import CloseCode
 from gossip.core.machine.effects import Effect
 from gossip.core.machine.events import LinkBlocked, LinkId
+from gossip.core.roster.sizes import PACED_FROM
 from tests.support.core.core_harness import Subject, closed, dials, kinds, sent
-from tests.support.core.failure_detection import spoken
-from tests.support.core.frames import entry, exchange, root, sync
+from tests.support.core.failure_detection import idle, spoken
+from tests.support.core.frames import entry, exchange, root, row, sync
 from tests.support.core.member_table import deliver_rows, suspicion
 
 
@@ -166,3 +167,27 @@ def test_steady_traffic_in_large_cluster_causes_few_pings_and_congestion_reports
         effects += latest
     assert kinds(effects, 1).count("ping") == 1
     assert sum("busy" in frame["data"] for frame in sent(effects, 2)) == (5 if full else 0)
+
+
+def steps_until_ping(subject):
+    """Send a large frame every quarter of a second, until the node responds with a ping."""
+    frame = to_json(exchange("a", "unknown")).ljust(4_000)
+    for step in range(1, 60):
+        subject.wait(0.25)
+        if "ping" in kinds(subject.receive(1, frame), 1):
+            return step
+    raise AssertionError("The node sent no ping.")
+
+
+@pytest.mark.parametrize(
+    ("members", "delay", "interval"),
+    [(PACED_FROM, 0.0, 10), (PACED_FROM, 0.75, 2), (PACED_FROM - 1, 0.0, 2)],
+    ids=["quick ack", "late ack", "small cluster"],
+)
+def test_only_quick_ack_in_large_cluster_pauses_congestion_checks(members, delay, interval):
+    subject = idle("a")
+    deliver_rows(subject, *(row(f"n{number}") for number in range(members - 1)))
+    steps_until_ping(subject)
+    subject.wait(delay)
+    subject.receive(1, exchange("a", "ack"))
+    assert delay + steps_until_ping(subject) / 4 == pytest.approx(interval, abs=0.75)

@@ -11,7 +11,7 @@ from gossip.core.machine.effects import Effect, Notice, NoticeKind
 from gossip.core.machine.events import RulesChanged, StopRequested, TagRequested
 from gossip.core.members.record import unseal
 from gossip.core.replica.entries import Entry
-from gossip.core.roster.tags import MAX_JSON_BYTES, checked_name
+from gossip.core.roster.tags import MAX_JSON_BYTES, checked_name, checked_value
 from gossip.core.trust.admission_rules import ClusterKey, Rules
 from tests.support.core.core_harness import ME, Subject, sent
 from tests.support.core.core_pair import Pair
@@ -216,3 +216,11 @@ def test_record_with_non_string_tag_value_is_refused() -> None:
 def test_invalid_tag_name_is_refused(name: str) -> None:
     with pytest.raises(EntryFault):
         checked_name(name)
+
+
+@pytest.mark.parametrize(
+    ("value", "message"), [("cut \ud83d", "not valid Unicode"), (5, "string, not int")], ids=ascii
+)
+def test_invalid_tag_value_raises_error_with_cause(value, message):
+    with pytest.raises(EntryFault, match=message):
+        checked_value(value)

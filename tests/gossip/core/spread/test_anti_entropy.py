@@ -15,12 +15,14 @@ from gossip.core.machine.effects import ScheduleResume
 from gossip.core.machine.events import FrameReceived, LinkBlocked, LinkId, LinkWritable
 from gossip.core.replica.digests import CELLS, PARTS, element_of
 from gossip.core.replica.entries import MAX_VERSION_LEAD, Entry
+from gossip.core.spread import anti_entropy
 from gossip.core.wire.messages import MAX_HELD_IDS
 from tests.support.core.core_harness import Subject, kinds, pushed, sent, stored
 from tests.support.core.core_pair import LINK, Pair
 from tests.support.core.frames import (
     WALL,
     Frame,
+    entry,
     exchange,
     join,
     packed,
@@ -515,3 +517,25 @@ def exchanges(pair: Pair, x: str | None = None) -> list[Frame]:
     """The data of all exchanges, or of those of one kind."""
     said = [frame["data"] for frame in pair.frames if frame["type"] == "sync"]
     return [data for data in said if x is None or data["x"] == x]
+
+
+def pull(pair, count):
+    """Make our node pull from a peer that has `count` entries, and return the messages."""
+    pair.differ([], [entry(f"key {number:02}") for number in range(count)])
+    invitation = exchange("0xpeer", "root", root=root(count), answer=True)
+    pair.deliver(pair.ours.receive(LINK, invitation), pair.ours)
+    return [frame["data"] for frame in pair.frames]
+
+
+def test_root_hash_is_not_sent_after_pull_that_made_data_equal():
+    pair = Pair()
+    messages = pull(pair, 3)
+    assert pair.equal
+    assert messages[-1]["x"] == "page"
+
+
+def test_bulk_copy_requests_nothing_beyond_last_page(monkeypatch):
+    monkeypatch.setattr(anti_entropy, "COPIED_FROM", 10)
+    pair = Pair(limits=Limits(slice_entries=10))
+    pages = [each for each in pull(pair, 25) if each["x"] == "page"]
+    assert [len(each["entries"]) for each in pages] == [10, 10, 5]

@@ -10,6 +10,7 @@ from tests.support.core.member_table import (
     FORGOTTEN,
     GONE,
     SENDER_LINK,
+    death,
     deliver_rows,
     later,
     listening,
@@ -133,3 +134,22 @@ def test_member_removal_is_not_gossiped_if_connected_legacy_node_uses_same_id() 
     subject.joined(3, "other")
     effects = deliver_rows(subject, row("x", FORGOTTEN, WALL + GONE)) + subject.wait(0.2)
     assert "x" not in pushed_rows(effects, 3)
+
+
+def dials_to_lost_member(*, timeout_is_set):
+    subject = listening(suspicion_timeout_is_set=timeout_is_set)
+    deliver_rows(subject, death("x"))
+    count = 0
+    for _ in range(200):
+        effects = subject.wait(1.0)
+        while endpoint("x") in dials(effects):
+            count += 1
+            effects = subject.handle(DialFailed(endpoint("x"), refused=False))
+    assert subject.statuses()["x"] == "lost"
+    return count
+
+
+def test_suspicion_timeout_causes_no_additional_dials_to_lost_member():
+    usual = dials_to_lost_member(timeout_is_set=False)
+    assert usual >= 2
+    assert dials_to_lost_member(timeout_is_set=True) == usual

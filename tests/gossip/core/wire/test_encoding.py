@@ -22,9 +22,10 @@ from gossip.core.wire.messages import (
     Roots,
     Round,
 )
-from tests.support.core.core_harness import strict_json
+from tests.support.core.core_harness import config, strict_json
 from tests.support.core.frames import (
     WALL,
+    record,
     row,
 )
 
@@ -237,3 +238,10 @@ def test_largest_entry_fits_in_one_frame() -> None:
     frames = list(encoder(node_id="\x01" * 256).sync([encode_entry(largest)] * 3, 255))
     assert max(map(len, frames)) < LIMITS.frame_sent
     assert len(frames) == 3
+
+
+def test_message_ids_sort_in_order_of_creation():
+    encoder = Encoder("0xme", config().limits.frame_sent, Random(1), lambda: (WALL, 0))
+    me = record("0xme")
+    ids = [strict_json(encoder.greeting(me, Greeting("")))["messageId"] for _ in range(40)]
+    assert ids == sorted(set(ids))

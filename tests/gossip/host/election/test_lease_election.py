@@ -1,4 +1,4 @@
-"""Tests for an active worker, with a real node and a lease in a real Redis."""
+"""Tests for a worker and its standbys, with a lease in Redis."""
 
 import asyncio
 import os
@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import msgspec
 import pytest
@@ -17,7 +18,7 @@ from gossip.conf import NodeSettings, load
 from gossip.core.errors import Unavailable
 from gossip.host.connect import connect
 from gossip.host.election import lease_election
-from gossip.host.election.lease_election import LeaseElection
+from gossip.host.election.lease_election import LeaseElection, StandbyMonitor
 from gossip.host.redis.backends import open_layer
 from gossip.host.redis.client import open_redis
 from gossip.host.redis.lease import Lease, worker_address
@@ -28,6 +29,7 @@ from gossip.runtime.engine import Engine
 from gossip.runtime.interfaces import TakenOver
 from gossip.stores.loading import begin_epoch
 from tests.gossip.stores.databases import execute
+from tests.support.fakes.fake_node import FakeNode
 from tests.support.fakes.runtime_fakes import memory_components
 from tests.support.servers.redis_server import Valkey
 from tests.support.waiting import DEADLINE, until
@@ -200,3 +202,64 @@ async def test_client_avoids_socket_of_deposed_worker_and_logs_each_unreachable_
         finally:
             await node.close()
     assert [line["event"] for line in logs].count("worker_failing") == 2
+
+
+class Standby:
+    """A fake lease and a fake clock for `StandbyMonitor`."""
+
+    term = 3.0
+    has_standby = False
+    now = 1_000
+
+    def wall(self) -> int:
+        return self.now
+
+
+def test_prolonged_absence_of_standby_causes_health_warning() -> None:
+    lease = Standby()
+    monitor = StandbyMonitor(lease, wall=lease.wall)
+    assert (monitor.since, monitor.reasons) == (None, ())
+    lease.now, lease.has_standby = 2_000, True
+    assert (monitor.since, monitor.reasons) == (2_000, ())
+    # Redis has restarted, and the standby has not yet written to it again.
+    lease.now, lease.has_standby = 3_000, False
+    assert (monitor.since, monitor.reasons) == (2_000, ())
+    lease.now = 9_000
+    assert monitor.since is None
+    assert monitor.reasons == (
+        "standby: none since 1970-01-01T00:00:02Z, so nothing would take over",
+    )
+    lease.now, lease.has_standby = 10_000, True
+    assert (monitor.since, monitor.reasons) == (10_000, ())
+
+
+def test_standby_that_took_over_warns_until_node_has_another_standby() -> None:
+    lease = Standby()
+    monitor = StandbyMonitor(lease, was_standby=True, wall=lease.wall)
+    assert len(monitor.reasons) == 1
+    lease.has_standby = True
+    assert monitor.reasons == ()
+
+
+@pytest.mark.parametrize(
+    ("held", "has_standby", "connected", "expected"),
+    [
+        (True, True, 1, True),
+        (False, True, 1, False),
+        (True, False, 1, False),
+        (True, True, 0, False),
+    ],
+    ids=["ready", "expired lease", "not polling", "not connected"],
+)
+async def test_successor_requires_valid_lease_and_polling_connected_standby(
+    tmp_path, monkeypatch, held, has_standby, connected, expected
+):
+    lease = Mock(held=held, has_standby=has_standby, was_standby=False, term=3.0)
+    monkeypatch.setattr(lease_election, "Lease", Mock(return_value=lease))
+    monkeypatch.setattr(lease_election, "worker_hosts", lambda _: ("127.0.0.1", "127.0.0.1"))
+    monkeypatch.setattr(lease_election.snapshot_cache, "publish_snapshots", lambda *_: AsyncMock())
+    settings = replace(load({}, tmp_path), data_dir=tmp_path, worker_port=0)
+    election = LeaseElection(settings, Mock(), Mock(), "a")
+    async with election.lead(Mock(interface=FakeNode(), incarnation=1), 1):
+        election._servers[0].standbys = connected
+        assert election.has_successor is expected

@@ -1,15 +1,19 @@
 """Tests for comparing databases with a worker on another machine, where paths prove nothing."""
 
 import asyncio
+import os
+import socket
+import stat
 from contextlib import asynccontextmanager
 from dataclasses import replace
+from unittest.mock import AsyncMock, Mock
 
 import msgspec
 import pytest
 from django.db import connections
 from structlog.testing import capture_logs
 
-from gossip.conf import load
+from gossip.conf import data_dir, load
 from gossip.core.errors import Unavailable
 from gossip.core.replica.entries import Entry
 from gossip.host.connect import connect
@@ -17,7 +21,8 @@ from gossip.host.election.lease_election import LeaseElection
 from gossip.host.redis import store_check
 from gossip.host.redis.backends import open_layer
 from gossip.host.redis.lease import Lease
-from gossip.rpc.server import Address, RpcServer, Store
+from gossip.rpc.client import WrongWorker
+from gossip.rpc.server import SOCKET, Address, RpcServer, Store
 from gossip.runtime import registry
 from gossip.runtime.scans import Scan
 from gossip.stores.loading import begin_epoch
@@ -219,3 +224,23 @@ async def test_web_process_stays_connected_to_correct_worker_after_comparing_dat
             await node.write("key", b"1")
             assert node.client.session is session
     assert events(logs, "store_differs") == []
+
+
+@pytest.mark.parametrize(
+    ("nearby", "reported", "cause"),
+    [(True, True, "other_data_dir"), (True, False, None), (False, True, None)],
+    ids=["reported", "not reported", "same path on another machine"],
+)
+async def test_warning_has_cause_only_if_worker_directory_was_already_reported(
+    alias, tmp_path, monkeypatch, nearby, reported, cause
+):
+    os.mknod(tmp_path / SOCKET, stat.S_IFSOCK)
+    monkeypatch.setattr(data_dir, "reported", {tmp_path} if reported else set())
+    node = Mock()
+    node.stored.contents = AsyncMock(return_value=Mock(node_id="b", incarnation=5))
+    check = store_check.WorkerCheck(replace(load({}, tmp_path), database_alias=alias), node)
+    host = socket.gethostname() if nearby else "elsewhere"
+    with capture_logs() as logs, pytest.raises(WrongWorker):
+        await check.verify(Store("a", 5, host, str(tmp_path), str(tmp_path / "other")))
+    [warning] = logs
+    assert warning.get("caused_by") == cause

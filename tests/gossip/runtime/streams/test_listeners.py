@@ -9,6 +9,7 @@ from gossip.core.machine.message_items import DeliveredMessage
 from gossip.runtime.streams.listeners import MAX_QUEUED_BYTES, Listeners, Topics
 from gossip.runtime.streams.watch import WatchRefused
 from gossip.runtime.streams.watchers import MAX_HELD_BYTES
+from gossip.services import Message
 
 
 async def test_total_memory_limit_drops_stalled_listeners_and_keeps_active_one() -> None:
@@ -45,3 +46,18 @@ async def test_close_delivers_queued_messages_and_rejects_new_listeners() -> Non
     assert [item.key async for item in listener] == ["a"]
     with pytest.raises(WatchRefused):
         listeners.listen(Topics(), loop)
+
+
+@pytest.mark.parametrize("part", ["topic", "value", "reply"])
+async def test_listener_is_dropped_when_unread_messages_exceed_limit(part):
+    listeners, large = Listeners(), "1" * (MAX_QUEUED_BYTES // 8)
+    listeners.listen(Topics(), asyncio.get_running_loop())
+    parts = {"topic": "t", "value": b"1", part: large.encode() if part == "value" else large}
+    listeners.deliver([DeliveredMessage("b", **parts)] * 7)
+    assert listeners.counts.dropped == 0
+    listeners.deliver([DeliveredMessage("b", **parts)])
+    assert listeners.counts.dropped == 1
+
+
+def test_value_of_message_is_decoded():
+    assert Message("sender", "topic", b"false").value is False

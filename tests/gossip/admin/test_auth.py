@@ -1,9 +1,19 @@
-"""The page for a failed CSRF check blames a missing cookie only if the browser sent none."""
+"""The creation of the first superuser, and the page for a failed CSRF check."""
 
 import pytest
+from django.contrib.auth.models import User
 from django.test import RequestFactory, override_settings
+from structlog.testing import capture_logs
 
-from gossip.admin.auth import NO_COOKIE, form_refused
+from gossip.admin.auth import NO_COOKIE, form_refused, make_first_user
+
+
+@pytest.mark.django_db
+def test_rejected_user_logs_warning_instead_of_raising():
+    with capture_logs() as logs:
+        make_first_user("", "password", "")
+    assert [log["event"] for log in logs] == ["administrator_not_made"]
+    assert not User.objects.exists()
 
 
 @pytest.mark.parametrize(

@@ -33,12 +33,15 @@ print(entry.data, member.node_id, member.status, error.reason)
 """
 
 
-def test_pickles_of_last_release_load(tmp_path):
+@pytest.mark.parametrize("is_upgrade", [True, False], ids=["old to new", "new to old"])
+def test_pickles_load_in_neighbouring_release(tmp_path, is_upgrade):
     old, file = checkout(tmp_path / "code", NEWEST_RELEASE), tmp_path / "pickles"
+    writer, reader = (old, ROOT) if is_upgrade else (ROOT, old)
     env = clean_environment(
         DJANGO_SETTINGS_MODULE="gossipnode.settings", GOSSIP_DATA_DIR=str(tmp_path / "data")
     )
-    run_python("-c", DUMP, file, cwd=old, env=env)
+    run_python("-c", DUMP, file, cwd=writer, env=env)
     assert (
-        run_python("-c", LOAD, file, cwd=ROOT, env=env).stdout == "[1] other suspected condition\n"
+        run_python("-c", LOAD, file, cwd=reader, env=env).stdout
+        == "[1] other suspected condition\n"
     )

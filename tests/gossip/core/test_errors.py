@@ -2,7 +2,24 @@
 
 import pickle
 
-from gossip.core.errors import Unsure
+import pytest
+
+from gossip.core.errors import Unsure, WriteRefused, WriteUnanswered, WriteUnconfirmed
+from gossip.services import UnknownKey
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        WriteUnconfirmed(2),
+        WriteUnanswered("why"),
+        WriteRefused("quota", "why", "k"),
+        UnknownKey("k"),
+    ],
+)
+def test_pickled_error_keeps_message_and_attributes(error):
+    copy = pickle.loads(pickle.dumps(error))
+    assert (type(copy), str(copy), vars(copy)) == (type(error), str(error), vars(error))
 
 
 def test_pickled_unsure_keeps_reason_and_cause():

@@ -208,4 +208,5 @@ async def test_hint_recommends_token_only_if_token_would_help(
     body = (await configure(**changes).put("/gossip/data/k", json=1, headers=headers)).json()
     assert body["reason"] == "forbidden"
     assert advice in body["hint"]
-    assert ("token" in body["hint"]) == ("token" in advice)
+    for_caller = body["hint"].partition("To allow other clients")[0]
+    assert ("token" in for_caller) == ("token" in advice)

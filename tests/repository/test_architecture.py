@@ -9,9 +9,8 @@ from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 
 import pytest
-from grimp import ImportGraph
 
-from devtools.import_contract import MayImport
+from tests.support.child_process import run_python
 
 ROOT = Path(__file__).parents[2]
 MODULES = {
@@ -125,24 +124,32 @@ def forbidden(): return random.random(), open("x")
     assert sorted(impure(ast.parse(program))) == ["open", "random.choice", "random.random", "time"]
 
 
-@pytest.mark.parametrize(
-    ("importer", "imported", "is_kept"),
-    [
-        ("gossip.sim.host", "gossip.core.node", True),
-        ("gossip.sim.host", "gossip.sim.disk", True),
-        ("gossip.sim.host", "gossip.stores", False),
-        ("gossip.sim.host", "gossipnode", False),
-        ("gossip.core.node", "gossip.version", True),
-        ("gossip.core.node", "gossip.utils.asgi", False),
-        ("gossipnode.client.watch", "gossip.core.errors", False),
-        ("gossipnode.urls", "gossip.services", True),
-    ],
-)
-def test_import_contract_allows_only_listed_packages(importer, imported, is_kept) -> None:
-    graph = ImportGraph()
+def test_import_contract_allows_only_listed_packages() -> None:
+    allowed = [
+        "gossip.sim.host -> gossip.core.node",
+        "gossip.sim.host -> gossip.sim.disk",
+        "gossip.core.node -> gossip.version",
+        "gossipnode.urls -> gossip.services",
+    ]
+    forbidden = [
+        "gossip.core.node -> gossip.utils.asgi",
+        "gossip.sim.host -> gossip.stores",
+        "gossip.sim.host -> gossipnode",
+        "gossipnode.client.watch -> gossip.core.errors",
+    ]
+    # Use a new process, because import-linter can't create a contract once Twisted is loaded.
+    program = """
+import sys
+from grimp import ImportGraph
+from devtools.import_contract import MayImport
+graph = ImportGraph()
+for importer, _, imported in map(str.split, sys.argv[1:]):
     graph.add_import(importer=importer, imported=imported)
-    contract = MayImport("test", {}, {"rows": ["sim: core", "gossipnode.client: utils"]})
-    assert contract.check(graph, verbose=False).kept is is_kept
+contract = MayImport("test", {}, {"rows": ["sim: core", "gossipnode.client: utils"]})
+print(*contract.check(graph, verbose=False).metadata["imports"], sep="\\n")
+"""
+    done = run_python("-c", program, *allowed, *forbidden, cwd=ROOT)
+    assert done.stdout.splitlines() == forbidden
 
 
 def test_core_has_no_lazy_imports() -> None:

@@ -207,6 +207,7 @@ def test_client_works_without_django(node: NodeProcess) -> None:
         "gossip.utils",
         "gossip.utils.integrity",
         "gossip.utils.loopback",
+        "gossip.texts",
         "gossip.texts.redaction",
     ]
     assert done.stdout == f"1\n{sorted(loaded)}\n"

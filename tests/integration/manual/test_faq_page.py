@@ -21,9 +21,7 @@ from tests.support.waiting import DEADLINE
 pytestmark = pytest.mark.full
 
 PAGE, STATE, TESTING = "docs/faq.md", "docs/django/state.md", "docs/django/testing.md"
-COPY_KEYS, DELETE_KEYS, VACUUM = commands(PAGE)
-# This replaces the `sqlite3` program, which may not be installed.
-SQLITE3 = "import sqlite3, sys; sqlite3.connect(sys.argv[1]).execute(sys.argv[2])"
+COPY_KEYS, DELETE_KEYS, _STOP, VACUUM, _START, FIND_STAGING_KEYS = commands(PAGE)
 
 
 class Site(ManualShell):
@@ -98,6 +96,25 @@ def test_rename_example_moves_values_and_expiry_times(shell: ManualShell) -> Non
     assert "expiresAt" not in entries[1]
 
 
+def test_staging_example_lists_only_writes_and_deletes_from_staging(
+    tmp_path: Path, node: NodeProcess, shell: ManualShell
+) -> None:
+    shell.run(Command("gossipnode set flags/beta true --parse"))
+    shell.run(Command("gossipnode set limit 10 --parse"))
+    settings = LONG_TIMEOUTS | {"GOSSIP_BOOTSTRAP_PEERS": f"ws://localhost:{node.port}/ws"}
+    with NodeProcess(free_ports(1)[0], tmp_path / "staging", settings=settings) as staging:
+        url = f"http://localhost:{staging.port}"
+        for write in "delete flags/beta", "set flags/sale true --parse":
+            shell.run(Command(f"gossipnode {write} --copies 2 --url {url}"), within=DEADLINE)
+        members = json_lines(shell, "gossipnode members --json")
+    [staging_id] = (each["nodeId"] for each in members if str(staging.port) in each["apiEndpoint"])
+    shell.replacements = {"STAGING_ID": staging_id}
+
+    shell.run(FIND_STAGING_KEYS)
+
+    assert len(json_lines(shell, FIND_STAGING_KEYS.text)) == 2
+
+
 def test_simulator_reports_documented_idle_traffic(site: Site) -> None:
     [paragraph] = (each for each in text_of(PAGE).split("\n\n") if "`gossipnode simulate " in each)
     [command] = re.findall(r"`(gossipnode simulate .*?)`", paragraph)
@@ -157,8 +174,10 @@ def test_read_in_settings_raises_no_engine_although_node_runs(site: Site) -> Non
 
 def test_vacuum_example_shrinks_database_and_keeps_keys(site: Site) -> None:
     database = site.directory / "node" / SQLITE_FILE
-    site.replacements = {"/var/lib/gossipnode": shlex.quote(str(database.parent))}
-    site.install("sqlite3", [sys.executable, "-c", SQLITE3])
+    site.replacements = {
+        "runuser -u gossipnode -- /opt/gossipnode/.venv/bin/python": "python",
+        "/var/lib/gossipnode": shlex.quote(str(database.parent)),
+    }
     worker = site.start_worker()
     site.python(
         "for number in range(30): services.set(f'large/{number}', 'x' * 100_000)\n"

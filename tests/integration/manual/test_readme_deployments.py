@@ -1,4 +1,4 @@
-"""Follows the README from top to bottom in one checkout, as a new user does."""
+"""Follows the README and then docs/two-machines.md in one checkout, as a new user does."""
 
 import os
 import re
@@ -208,9 +208,9 @@ def use_in_django_site(computer):
 
 
 def connect_two_machines(first, second):
-    configure, start_first, start_second, check_health = console_blocks(
-        "README.md", "Connect two machines"
-    )
+    page = "docs/two-machines.md"
+    [configure] = console_blocks(page, "Configure both machines")
+    start_first, start_second, check_health = console_blocks(page, "Start the nodes")
     # Reuse the worker's and Daphne's terminals, with any variables that the reader has exported.
     here, there = first.terminals[0], second.run(second.open_terminal)
     # The machines have no SSH server.

@@ -178,7 +178,7 @@ def test_commands_in_refusal_make_node_start(tmp_path):
     shell = run_command(["bash", "-ec", "\n".join([*typed, show])], env={"HOME": str(tmp_path)})
     exported = json.loads(shell.stdout)
     assert exported["HOST"] == "0.0.0.0"
-    # Stay on loopback here. The tests of the README connect two machines with these variables.
+    # Stay on loopback here. The test of docs/two-machines.md uses these variables on a network.
     node.settings = {name: value for name, value in exported.items() if name.startswith("GOSSIP_")}
     with node:
         assert http_statuses(node.port) == [200, 201, 200]

@@ -67,6 +67,8 @@ x-node: &node
 
 services:
   postgres:
+    # Keep this major version. A later one can't open the data in an existing volume, so to upgrade
+    # you have to dump the database and restore it into a new volume.
     image: postgres:16-bookworm
     restart: unless-stopped
     environment:

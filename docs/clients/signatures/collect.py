@@ -1,13 +1,7 @@
 """Collects three signatures of the text in the first argument. See docs/clients/messages.md.
 
-Start signer.py on each machine, and then run `python collect.py 'block 17'` on any of them. The
-collector prints three lines, each with a node's ID and a signature.
-
 The collector reads the public keys from the tags, sends the query, and verifies each reply. It
 stops at the third valid signature, so it doesn't wait for the machines that are down.
-
-This collector trusts every public key that it finds in a tag, so any node in the cluster can act as
-a signer. To accept only certain signers, compare their public keys with a list of your own.
 """
 
 # ruff: noqa: T201  # This program prints its results.

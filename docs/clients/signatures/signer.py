@@ -1,8 +1,6 @@
 """Replies to each query on the topic `sign` with a signature of the query's value.
 
 The signer also publishes its public key in a tag called `signer`. See docs/clients/messages.md.
-
-Run `python signer.py` on five machines that each have a node.
 """
 
 import threading

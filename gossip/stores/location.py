@@ -24,7 +24,7 @@ ELSEWHERE_FILE: Final = "database"
 """The file in the data directory that holds the database server's URL. Not created for SQLite."""
 SHIPPED_APPS: Final = frozenset({"admin", "auth", "contenttypes", "gossip", "sessions"})
 """The apps that have tables in a standalone node by default. Other apps belong to the user."""
-MOVE_GUIDE: Final = "the docstring of `separate()` in gossip/conf/backends.py"
+MOVE_GUIDE: Final = "docs/django/extend.md"
 
 
 def database_name(alias: str = "default") -> str:

@@ -13,7 +13,7 @@ import pytest
 
 from tests.support.child_process import ROOT, run_command
 from tests.support.clients.admin_browser import Browser
-from tests.support.docs.manual import text_of
+from tests.support.docs.manual import code_blocks, section, text_of
 from tests.support.network.ports import free_port
 from tests.support.nodes.earlier_releases import checkout
 from tests.support.nodes.node_process import Launch, NodeProcess
@@ -123,18 +123,53 @@ def test_separate_project_database_survives_deletion_of_node_data_directory(tmp_
         assert "Entries" in browser.log_in().text
 
 
+def backed_up(directory, peer):
+    """Return a stopped shop whose backup has a key that the cluster has since deleted."""
+    shop = filled(Shop(directory, GOSSIP_BOOTSTRAP_PEERS=peer.url))
+    with shop:
+        shop.client.set("gone", 1)
+        shop.manage("gossip", "backup", str(shop.cwd / "backups/monday"))
+        eventually(lambda: peer.client.data() == {"flag": 1, "gone": 1})
+    assert peer.client.delete("gone").status == 200
+    return shop
+
+
+def follow(shop, procedure):
+    """Run the manual's commands in the shop's checkout. The caller takes the place of systemd."""
+    stand_ins = """
+        python() { "$0" "$@"; }
+        gossipnode-manage() { python manage.py "$@"; }
+        systemctl() { :; }
+    """
+    script = stand_ins + procedure.replace(".venv/bin/python", "python")
+    environment = shop.environment() | {"HOME": str(shop.cwd)}
+    run_command(["bash", "-ec", script, sys.executable], cwd=shop.cwd, env=environment)
+
+
+def assert_recovered(shop):
+    shop.output.unlink()
+    with shop, closing(Browser(shop)) as browser:
+        assert (shop.orders(), shop.client.data()) == (["tea"], {"flag": 1})
+        assert "Entries" in browser.log_in().text
+        assert "left_behind" not in shop.log()
+
+
 def test_documented_procedure_restores_rows_from_backup_after_disk_loss(tmp_path):
-    section = text_of(GUIDE).partition("## Recover your users and tables")[2]
-    procedure = re.search(r"```shell\n(.*?)```", section, re.DOTALL)[1]
+    steps = section(GUIDE, "Recover your users and tables")
+    procedure = re.search(r"```shell\n(.*?)```", steps, re.DOTALL)[1]
     with NodeProcess(free_port(), tmp_path / "peer") as peer:
-        shop = filled(Shop(tmp_path / "shop", GOSSIP_BOOTSTRAP_PEERS=peer.url))
+        shop = backed_up(tmp_path / "shop", peer)
+        shutil.rmtree(shop.data_dir)
         with shop:
-            shop.client.set("gone", 1)
-            shop.manage("gossip", "backup", str(shop.cwd / "backups/monday"))
-            eventually(lambda: peer.client.data() == {"flag": 1, "gone": 1})
-        assert httpx2.delete(
-            f"http://localhost:{peer.port}/gossip/data/gone", trust_env=False
-        ).is_success
+            assert shop.client.data() == {"flag": 1}
+        follow(shop, procedure)
+        assert_recovered(shop)
+
+
+def test_old_tables_in_restored_database_are_dropped_only_if_peers_can_send_keys(tmp_path):
+    [procedure] = code_blocks(section(GUIDE, "Drop the node's old tables"), "shell")
+    with NodeProcess(free_port(), tmp_path / "peer") as peer:
+        shop = backed_up(tmp_path / "shop", peer)
         shop.add({SETTINGS: SEPARATE, DROP_FILE: DROP})
         shutil.copy(shop.cwd / "backups/monday/gossip.sqlite3", shop.cwd / "db.sqlite3")
         # `drop.py` refuses to run. The node still has its data directory, so the user could be in
@@ -148,17 +183,8 @@ def test_documented_procedure_restores_rows_from_backup_after_disk_loss(tmp_path
         shop.settings["GOSSIP_BOOTSTRAP_PEERS"] = peers
 
         shutil.rmtree(shop.data_dir)
-        (shop.cwd / "db.sqlite3").unlink()
-        run_command(
-            ["bash", "-ec", f'python() {{ "$0" "$@"; }}\n{procedure}', sys.executable],
-            cwd=shop.cwd,
-            env=shop.environment() | {"HOME": str(shop.cwd)},
-        )
-        shop.output.unlink()
-        with shop, closing(Browser(shop)) as browser:
-            assert (shop.orders(), shop.client.data()) == (["tea"], {"flag": 1})
-            assert "Entries" in browser.log_in().text
-            assert "left_behind" not in shop.log()
+        follow(shop, procedure)
+        assert_recovered(shop)
 
 
 def test_loaddata_restores_keys_only_into_database_without_node(tmp_path):

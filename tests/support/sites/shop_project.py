@@ -4,12 +4,14 @@ import httpx2
 
 from gossip.conf.backends import separate
 from tests.support.clients.admin_browser import NAME, PASSWORD
-from tests.support.docs.manual import docstring_examples, python_files
+from tests.support.docs.manual import code_blocks, docstring_examples, python_files, section
 from tests.support.sites.temporary_projects import Checkout
 
 SETTINGS, GUIDE = "gossipnode/settings.py", "docs/django/extend.md"
-SEPARATE, STAYS_ON_POSTGRES, *_MOVING = docstring_examples(separate)
-BACK_UP, COPY, EXPORT, IMPORT = "".join(_MOVING).replace("$ ", "").splitlines()
+[SEPARATE] = docstring_examples(separate)
+[STAYS_ON_POSTGRES] = python_files("docs/operating/postgresql.md", SETTINGS)
+_MOVING = code_blocks(section(GUIDE, "Move existing data"), "shell")
+BACK_UP, COPY, EXPORT, IMPORT = "".join(_MOVING).splitlines()
 [SAME_COOKIES] = [code for code in python_files(GUIDE, SETTINGS) if "COOKIE" in code]
 USER = {"DJANGO_SUPERUSER_USERNAME": NAME, "DJANGO_SUPERUSER_PASSWORD": PASSWORD}
 APP = {

@@ -2,6 +2,8 @@
 
 import asyncio
 import re
+import shlex
+import sys
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
 from pathlib import Path
@@ -32,7 +34,10 @@ class MixedCluster:
         self._stack = stack
         self._ports = dict(zip(NODES, free_ports(len(NODES)), strict=True))
         self._shell = stack.enter_context(ManualShell(directory))
-        self._shell.replacements = {"$TOKEN": "the-token-of-the-operator"} | {
+        self._shell.replacements = {
+            "$TOKEN": "the-token-of-the-operator",
+            ".venv/bin/python": shlex.quote(sys.executable),
+        } | {
             address: f"localhost:{self._ports[name]}"
             for address, name in re.findall(r"((node\d)\.example:300\d)", TEXT)
         }

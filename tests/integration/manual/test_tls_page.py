@@ -46,7 +46,7 @@ class Site(NamedTuple):
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     files = tmp_path_factory.mktemp("certificates")
     [script] = code_blocks(RECIPE, "shell")
-    script = script.replace("docs/deployment/", shlex.quote(f"{ROOT}/docs/deployment/"))
+    script = script.replace("/opt/gossipnode", shlex.quote(str(ROOT)))
     run_command(["sh", "-ec", script], cwd=files)
     of_the_site = certified("localhost", files)
 

@@ -1,5 +1,6 @@
 """Tests the package as users install it: from a wheel, and from a Git URL."""
 
+import os
 import shutil
 import sys
 from pathlib import Path
@@ -7,10 +8,12 @@ from pathlib import Path
 import pytest
 
 from gossip import __version__
+from tests.integration.management_commands import WITHOUT_PRIVILEGE
 from tests.support.child_process import ROOT, clean_environment, run_command
+from tests.support.docs.manual import commands
 from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess
-from tests.support.system import program
+from tests.support.system import needs, program
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
@@ -110,3 +113,24 @@ def test_nodes_installed_from_wheel_and_git_replicate(
     with from_wheel, from_git:
         from_wheel.ask("set", "greeting", "hello")
         eventually(lambda: "hello" in from_git.ask("get", "greeting"))
+
+
+def test_documented_commands_install_package_from_checkout_of_another_user(
+    repository: Path, tmp_path: Path
+) -> None:
+    needs("root", os.geteuid() == 0)
+    checkout = tmp_path / "opt"
+    run("git", "clone", repository, checkout, cwd=tmp_path)
+    run("chown", "-R", "54321:54321", checkout, cwd=tmp_path)
+    run(sys.executable, "-m", "venv", "venv", cwd=tmp_path)
+
+    def as_program_user(line: str) -> str:
+        # The other tests install the dependencies.
+        script = f". venv/bin/activate; export PIP_NO_DEPS=1; {line}"
+        script = script.replace("/opt/gossipnode", str(checkout))
+        return run(*WITHOUT_PRIVILEGE, "bash", "-ec", script, cwd=tmp_path)
+
+    assert "Permission denied" in as_program_user("! pip install /opt/gossipnode 2>&1")
+    for command in commands("docs/operating/package.md"):
+        as_program_user(command.text)
+    assert f"Version: {__version__}\n" in as_program_user("pip show gossipnode")

@@ -1,5 +1,6 @@
 """Follows docs/django/serve.md on two machines, each simulated by a directory and ports."""
 
+import os
 import re
 import shlex
 import shutil
@@ -13,13 +14,23 @@ import pytest
 from tests.support.child_process import ROOT, BackgroundProcess
 from tests.support.clients.node_client import Client
 from tests.support.clients.raw_sockets import listens
-from tests.support.docs.manual import Command, code_blocks, commands, python_files, text_of
+from tests.support.docs.manual import (
+    Command,
+    code_blocks,
+    commands,
+    console_blocks,
+    python_files,
+    text_of,
+)
 from tests.support.docs.manual_shell import ManualShell
 from tests.support.network.ports import free_ports
-from tests.support.waiting import eventually
+from tests.support.nodes.installed_cluster import InstalledCluster
+from tests.support.waiting import DEADLINE, eventually
 
 PAGE = "docs/django/serve.md"
-(UNIT,) = code_blocks(text_of(PAGE), "ini")
+JOIN = "Join an installed cluster"
+UNIT, BESIDE_INSTALLED = code_blocks(text_of(PAGE), "ini")
+PRODUCTION, PRODUCTION_OF_JOIN = python_files(PAGE, "production.py")
 SERVICE = dict(re.findall(r"^(\w+)=(.*)$", UNIT, re.MULTILINE))
 ENVIRONMENT = " ".join(re.findall(r"^Environment=(.*)$", UNIT, re.MULTILINE))
 (SETTINGS,) = set(re.findall(r"`(DJANGO_SETTINGS_MODULE=.*?)`", text_of(PAGE)))
@@ -50,7 +61,7 @@ class Machine:
             # development data directory.
             self.run(Command(f'.venv/bin/python manage.py shell -c "{ON_THE_LAPTOP}"'))
             settings.write("DEBUG, ALLOWED_HOSTS = False, ['*']\n")
-        (shop / "production.py").write_text(self.local(*python_files(PAGE, "production.py")))
+        (shop / "production.py").write_text(self.local(PRODUCTION))
         with (shop / "urls.py").open("a") as urls:
             urls.write(*python_files("docs/django/install.md", "urls.py"))
 
@@ -66,10 +77,10 @@ class Machine:
         """Run a command, and check its output if the page shows any."""
         self.shell.run(Command(self.local(command.text), command.shown or "…"), within=within)
 
-    def start_node(self) -> None:
+    def start_node(self, environment: str = ENVIRONMENT) -> None:
         """Start the node as systemd would, using the unit file from the manual."""
         self.state.mkdir(int(SERVICE["StateDirectoryMode"], 8), parents=True, exist_ok=True)
-        variables = self.local(ENVIRONMENT.replace("10.0.0.1", self._address))
+        variables = self.local(environment.replace("10.0.0.1", self._address))
         self.node = self.shell.start(f"{variables} {self.local(SERVICE['ExecStart'])}")
         eventually(lambda: listens(self._ports[self._address]))
 
@@ -97,7 +108,7 @@ def test_two_machine_guide_replicates_flag_and_serves_it_while_nodes_are_down(
     machines: list[Machine],
 ) -> None:
     first, second = machines
-    make_key, copy_key, start, check, switch = commands(PAGE)
+    make_key, copy_key, start, check, switch = commands(PAGE)[:5]
     first.run(Command(f"(export {SETTINGS}; {make_key.text})", make_key.shown))
     *_, file, target = copy_key.text.split()
     shutil.copy(first.directory / file, second.local(target.removeprefix("10.0.0.2:")))
@@ -140,6 +151,50 @@ def test_single_machine_guide_needs_only_data_directory_and_worker(machines: lis
     write = Command(f'{variable} .venv/bin/python manage.py shell -c "{ON_THE_LAPTOP}"')
     machine.run(write)
     assert machine.page() == "Sale!"
+
+
+@pytest.mark.full
+def test_site_node_joins_installed_cluster_only_with_same_cluster_name(tmp_path: Path) -> None:
+    [copy_key], [start, check] = console_blocks(PAGE, JOIN)
+    port, site_port = free_ports(2)
+    with ExitStack() as stack:
+        cluster = stack.enter_context(InstalledCluster(tmp_path / "cluster"))
+        root = stack.enter_context(ManualShell(tmp_path, **cluster.variables_of_root))
+        root.install("gossipnode", [sys.executable, "-m", "gossipnode"])
+        site = Machine(tmp_path / "site", "10.0.0.1", {"10.0.0.1": port}, stack)
+        site.run(Command(cluster.local(copy_key.text).replace("-o shop", f"-o {os.geteuid()}")))
+        assert f"/{start.text.split()[-1]}.service\n" in UNIT
+        # `Machine` replaces port 3001 with its own.
+        line = BESIDE_INSTALLED.strip().removeprefix("Environment=").replace("3002", "3001")
+        settings = site.local(cluster.local(PRODUCTION_OF_JOIN))
+        production = site.directory / "shop" / "production.py"
+
+        production.write_text(f"{settings}GOSSIP['GOSSIP_CLUSTER'] = 'production'\n")
+        site.start_node(f"{SETTINGS} {line}")
+        site.node.wait_for("GOSSIP_CLUSTER")
+        assert not site.api.is_ready()
+        assert site.node.stop() == 0
+
+        production.write_text(settings)
+        site.start_node(f"{SETTINGS} {line}")
+        root.run(check, within=DEADLINE)
+        site.start_gunicorn(site_port)
+        eventually(lambda: site.page() == "Welcome")
+        root.run(Command("gossipnode set --parse flags/sale true"))
+        eventually(lambda: site.page() == "Sale!")
+        write = "from gossip import services; services.set('shop/orders', 12)"
+        site.run(Command(f'{SETTINGS} .venv/bin/python manage.py shell -c "{write}"'))
+        root.run(Command("gossipnode get shop/orders", "12"), within=DEADLINE)
+
+
+@pytest.mark.full
+def test_build_commands_need_no_node_and_create_no_data_directory(machines: list[Machine]) -> None:
+    machine = machines[0]
+    with (machine.directory / "shop" / "production.py").open("a") as settings:
+        settings.write("STATIC_ROOT = BASE_DIR / 'static'\n")
+    for command in "collectstatic --noinput", "check", "migrate":
+        machine.run(Command(f"{SETTINGS} .venv/bin/python manage.py {command}"))
+    assert not machine.state.exists()
 
 
 @pytest.mark.parametrize("name", ["state.md", "signals.md", "consumers.md", "pages.md"])

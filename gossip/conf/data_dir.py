@@ -263,6 +263,20 @@ def warn_of_surprises(node: NodeSettings) -> None:
         )
         _warn_once("development_store", node.data_dir, detail)
     _warn_if_empty(node)
+    warn_of_ignored_url(node)
+
+
+def warn_of_ignored_url(node: NodeSettings) -> None:
+    """Warn once if a site in development has `GOSSIP_URL`, but reads its own data directory.
+
+    This isn't an error, because the variable may be meant for the command or for a `Client`.
+    """
+    if settings.DEBUG and node.allows_development and text_of(os.environ, "GOSSIP_URL"):
+        detail = (
+            f"gossip.services ignores GOSSIP_URL, and uses the development data in {node.data_dir}."
+            " To read the node at that URL, use gossipnode.client. See docs/django/client.md."
+        )
+        _warn_once("url_ignored", node.data_dir, detail)
 
 
 def neighbors(node: NodeSettings) -> list[Path]:

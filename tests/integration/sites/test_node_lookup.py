@@ -5,6 +5,7 @@ tests/integration/sites/test_gevent.py and test_uwsgi.py.
 """
 
 import json
+import os
 import shutil
 import signal
 import sys
@@ -13,7 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.child_process import BackgroundProcess
+from tests.integration.management_commands import WITHOUT_PRIVILEGE
+from tests.support import system
+from tests.support.child_process import BackgroundProcess, run_command
 from tests.support.marks import mostly_full
 from tests.support.network.ports import free_port
 from tests.support.nodes.node_process import NodeProcess, suspend
@@ -333,3 +336,57 @@ def test_read_in_settings_module_explains_that_settings_are_loading(project: Pro
     last = failed_write(project)
     assert "can't be read or written while Django loads the settings" in last
     assert "INSTALLED_APPS" not in last
+
+
+# Attempts to use an installed node
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("mode", [0o700, 0o755], ids=oct)
+@pytest.mark.parametrize("debug", [False, True], ids=["production", "DEBUG"])
+def test_error_names_both_users_if_running_node_belongs_to_another_user(
+    project: Project, debug: bool, mode: int
+) -> None:
+    system.needs("root", os.geteuid() == 0)
+    project.add({"settings.py": f"DEBUG = {debug}"})
+    use = "import django; django.setup(); from gossip import services; services."
+    attempts = [("-c", f"{use}set('k', 1)"), ("-m", "django", "rungossip", "--no-web")]
+    # With an open directory, a read reports the permissions of the database file instead.
+    attempts += [("-c", f"{use}get('k')")] * (mode == 0o700)
+    with project:
+        project.data_dir.chmod(mode)
+        for path in project.data_dir, *project.data_dir.iterdir():
+            os.chown(path, 54_321, 54_321)
+        for arguments in attempts:
+            command = [*WITHOUT_PRIVILEGE, sys.executable, *arguments]
+            done = run_command(command, env=project.environment(), status=None)
+            assert done.returncode
+            assert "the user 54321, but this process runs as the user root" in done.stderr
+            assert "docs/django/serve.md#choose-a-setup" in done.stderr
+            assert "no node responds" not in done.stderr
+
+
+def url_warnings(shell: Shell) -> list[str]:
+    return [line for line in shell("logged") if line.startswith("event=url_ignored ")]
+
+
+def test_development_logs_one_warning_that_gossip_url_is_ignored(development: Project) -> None:
+    development.settings["GOSSIP_URL"] = "http://user:secret@localhost:1"
+    with development.shell() as first, development.shell() as second:
+        assert first("value('k')") is None
+        [warning] = url_warnings(first)
+        assert "GOSSIP_URL" in warning
+        assert "secret" not in warning
+        assert (first(WRITE.format(1)), first("value('k')")) == (1, 1)
+        assert url_warnings(first) == [warning]
+        # This process reads from the development node of the first one.
+        assert second("value('k')") == 1
+        assert url_warnings(second) == [warning]
+
+
+def test_production_site_logs_no_warning_about_gossip_url(project: Project) -> None:
+    project.settings["GOSSIP_URL"] = f"http://localhost:{project.port}"
+    with project, project.shell() as shell:
+        assert (shell(WRITE.format(1)), shell("value('k')")) == (1, 1)
+        assert url_warnings(shell) == []
+    assert "url_ignored" not in project.output.read_text()

@@ -4,27 +4,6 @@ Only constance imports this module. Each setting is stored under the cache key `
 A value is stored as plain JSON if that preserves the value and its type. Other values, such as a
 `Decimal`, are stored as strings in constance's own encoding. 0.13.0 stores every value in that
 encoding, so reads accept both forms.
-
-For any other client, even an encoded `False` is a non-empty string. To convert the settings that
-0.13.0 or an earlier release saved, save this script as `convert.py`, and run
-`python manage.py shell < convert.py` on one machine::
-
-    from constance import codecs, config
-
-    from gossip import services
-
-    for name in dir(config):
-        key = f"constance/{name}"  # Add your key prefix, if you have one.
-        stored = services.get_value(key)
-        if isinstance(stored, str) and stored.startswith('{"__type__"'):
-            if (value := codecs.loads(stored)) is None:
-                services.set(key, None)
-            else:
-                setattr(config, name, value)
-
-Run the script after you have upgraded every process of your site, because older processes still
-save encoded strings. All nodes should be connected, and nobody should be editing settings, or the
-script could overwrite a newer value. You can run it more than once.
 """
 
 import json
@@ -84,20 +63,7 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
     Errors from `gossip.services` reach the caller, with one exception. While a management command
     is loading, a read returns the setting's default if the node is unavailable.
 
-    Besides the differences in docs/django/constance.md, the backend differs from constance's
-    database backend in these details:
-
-    - Saving a value that constance can't decode, such as a dictionary with the key `"__type__"`,
-      raises `EntryFault`. The database backend saves it, and later reads raise an exception.
-    - Reading a setting that was never saved stores nothing, and doesn't send `config_updated`. The
-      default keeps its type, so a tuple doesn't become a list.
-    - When you save a setting that has no value yet, the `old_value` of `config_updated` is the
-      default instead of `None`.
-    - `manage.py constance remove_stale_keys` looks only at constance's table, so the keys of
-      removed settings remain. Delete them on the admin's Entries page.
-    - A stored string is parsed as JSON, unless the setting's default is a string or `None`. If a
-      stored value can't be decoded, a read returns the default and logs `constance_undecodable`.
-    - After you assign `None`, the result of `get_values()` contains the default instead of `None`.
+    `docs/django/constance.md` lists the differences from constance's database backend.
     """
 
     def __init__(self) -> None:

@@ -10,20 +10,8 @@ Use `override_entries` to set keys for a test. To fake other members and their m
 `memory_node`, or the pytest fixture `gossip`, which provides the same `MemoryNode`. The fixture is
 available whenever gossipnode is installed. Otherwise, run `pytest -p gossip.testing_plugin`.
 
-The automatic isolation has these limits:
-
-- With other test runners, it starts only when Django's `setup_test_environment()` is called.
-  Until then, reads and writes reach the real node.
-- A program that a test runs with `subprocess` reaches the real node.
-- A process that `multiprocessing` starts has its own in-memory node. That node starts empty, unless
-  the start method is `fork`. With another test runner that skips Django's system checks, such
-  a process may reach the real node.
-- The server of a `ChannelsLiveServerTestCase` has its own in-memory node. It doesn't see the test's
-  writes, and it keeps its own writes until the test class ends.
-- With a custom runner script, writes from pages that Playwright drives persist into the next test.
-- A session-scoped pytest fixture that writes keys needs `autouse=True`. Otherwise, pytest may run
-  it inside an `override_entries` block, and its keys disappear when that block ends.
-- Under gevent, tests can read keys but can't write them.
+The automatic isolation has limits, which `docs/django/testing.md` lists. For example, a program
+that a test runs with `subprocess` reaches the real node.
 """
 
 # Start reading at `node`, which defines `memory_node`, and then at `isolation`, which undoes each

@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
-from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -24,7 +23,7 @@ from gossip import checks, services
 from gossip.signals import entry_changed
 from gossip.testing import memory_node
 from tests.support.clients.raw_sockets import listens
-from tests.support.docs.manual import docstring_examples, python_files
+from tests.support.docs.manual import python_files
 from tests.support.network.ports import free_port
 from tests.support.nodes import earlier_releases
 from tests.support.sites.temporary_projects import Project
@@ -111,7 +110,7 @@ def test_documented_script_converts_old_values_without_storing_defaults(config, 
     before = repr(utils.get_values())
     assert (False, Decimal("2.50")) == (config.OPEN, config.PRICE)
     monkeypatch.setattr("constance.config", config)
-    (script,) = docstring_examples(import_module("gossip.constance"))
+    (script,) = python_files("docs/django/constance.md", "convert.py")
     for _ in range(2):
         exec(script, {})
         stored = {it.key.removeprefix("constance/"): it.data for it in services.entries()}

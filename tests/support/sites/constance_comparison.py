@@ -1,6 +1,6 @@
 """Runs the same generated operations against constance's database backend and gossipnode's.
 
-It fails at the first difference that neither docs/django/constance.md nor `GossipBackend` lists.
+It fails at the first difference that docs/django/constance.md doesn't list.
 Run it in a site that
 has constance and a node:
 

@@ -1,7 +1,7 @@
 """Drops the node's old tables from the project's `default` database, if that is safe.
 
-Run it with `python manage.py shell < docs/django/drop.py`. The docstring of `separate()` in
-gossip/conf/backends.py explains when.
+Run it with `python manage.py shell < docs/django/drop.py`. "Drop the node's old tables" in
+docs/django/extend.md explains when.
 """
 
 # ruff: noqa: SLF001  # `_meta` is a public API of Django's models.

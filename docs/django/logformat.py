@@ -1,16 +1,4 @@
-"""A formatter that writes the log as JSON.
-
-Copy this file to `gossipnode/logformat.py`, and add a handler to the root logger in
-`gossipnode/settings.py`::
-
-    LOGGING = {
-        "version": 1,
-        "disable_existing_loggers": False,
-        "formatters": {"json": {"()": "gossipnode.logformat.JSONFormatter"}},
-        "handlers": {"console": {"class": "logging.StreamHandler", "formatter": "json"}},
-        "root": {"handlers": ["console"], "level": "INFO"},
-    }
-"""
+"""A formatter that writes the log as JSON. docs/operating/monitor.md explains how to use it."""
 
 import json
 import logging

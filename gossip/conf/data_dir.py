@@ -273,7 +273,7 @@ def warn_of_ignored_url(node: NodeSettings) -> None:
     """
     if settings.DEBUG and node.allows_development and text_of(os.environ, "GOSSIP_URL"):
         detail = (
-            f"gossip.services ignores GOSSIP_URL, and uses the development data in {node.data_dir}."
+            f"gossip.services ignores GOSSIP_URL, and uses the data directory {node.data_dir}."
             " To read the node at that URL, use gossipnode.client. See docs/django/client.md."
         )
         _warn_once("url_ignored", node.data_dir, detail)

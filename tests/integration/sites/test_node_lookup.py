@@ -366,6 +366,20 @@ def test_error_names_both_users_if_running_node_belongs_to_another_user(
             assert "no node responds" not in done.stderr
 
 
+@pytest.mark.full
+def test_error_blames_killed_node_if_its_owner_shares_directory(project: Project) -> None:
+    system.needs("root", os.geteuid() == 0)
+    with project:
+        project.kill()
+    for path in project.data_dir, *project.data_dir.iterdir():
+        os.chown(path, 54_321, 0)
+        path.chmod(0o750 if path.is_dir() else 0o660)
+    write = "import django; django.setup(); from gossip import services; services.set('k', 1)"
+    command = [*WITHOUT_PRIVILEGE, sys.executable, "-c", write]
+    done = run_command(command, env=project.environment(), status=None)
+    assert "no node responds" in done.stderr
+
+
 def url_warnings(shell: Shell) -> list[str]:
     return [line for line in shell("logged") if line.startswith("event=url_ignored ")]
 

@@ -114,8 +114,9 @@ def test_new_peer_with_html_in_name_appears_escaped(browser: Browser, node: Node
         page.get_by_label("Name, ID, address or tag").fill("nobody")
         expect(page.get_by_text("No member matches.")).to_be_visible()
         page.get_by_label("Name, ID, address or tag").fill("onerror")
+        expect(page).to_have_url(re.compile("member=onerror"))
+        expect(row).to_be_visible()
         expect(page.locator("#members tr")).to_have_count(1)
-        assert "member=onerror" in page.url
     visited.close()
 
 

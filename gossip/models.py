@@ -145,7 +145,7 @@ class NodeRow(models.Model):
     id = models.SmallIntegerField(primary_key=True, default=ONLY, editable=False)
     node_id = AnyText("node id")
     incarnation = models.BigIntegerField(help_text="Greater at every start of the node.")
-    # This column is unused, but 0.14.0 selects it, and wouldn't start without it after a rollback.
+    # This column is unused, but 0.15.0 selects it, and wouldn't start without it after a rollback.
     clock_floor = models.BigIntegerField(
         "clock floor", help_text="Milliseconds: the wall time persisted last."
     )

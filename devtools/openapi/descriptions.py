@@ -213,7 +213,7 @@ $ curl localhost:3001/gossip/peers
       "version": "1.0.0",
       "heartbeatCount": 2,
       "tags": {},
-      "software": "0.15.0"
+      "software": "0.16.0"
     },
     …
   ]

@@ -86,7 +86,7 @@ spec:
               app.kubernetes.io/name: gossipnode
       containers:
         - name: node
-          image: registry.example/gossipnode:0.15.0
+          image: registry.example/gossipnode:0.16.0
           ports:
             - name: http
               containerPort: 3001

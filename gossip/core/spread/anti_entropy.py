@@ -87,7 +87,7 @@ are few.
 _NO_ELEMENTS = pack([0], RANGE), pack([end_of(0)])
 """Placeholder values for `ranges` and `start` when we request a peer's whole set in key order.
 
-The peer ignores them, but `ranges` is a required field, also for release 0.14.0.
+The peer ignores them, but `ranges` is a required field.
 """
 
 type Request = SketchRequest | PageRequest

@@ -1,10 +1,10 @@
 """Subclasses of uvicorn's protocols that add limits for which uvicorn has no options.
 
 uvicorn parses requests quickly with httptools, but passes that parser every byte that arrives. As a
-result, a request's *head* (its request line and headers) can have any size, and pipelined requests
-pile up. `HttpProtocol` feeds the parser one head, line or body at a time, counts the bytes, and
-holds back the next request until the previous one has been answered. The parser alone decides what
-is valid and where a request ends.
+result, pipelined requests pile up, and its limit on a request's *head* (its request line and
+headers) is loose. `HttpProtocol` feeds the parser one head, line or body at a time, counts the
+bytes, and holds back the next request until the previous one has been answered. The parser alone
+decides what is valid and where a request ends.
 
 These classes override only methods of asyncio's protocols and callbacks of httptools.
 """
@@ -390,7 +390,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         )
 
     def on_header(self, name: bytes, value: bytes) -> None:
-        """Record the body's length. Ignore HTTP trailers, which uvicorn would treat as headers."""
+        """Record the body's length, and ignore HTTP trailers."""
         if not self.in_body:
             if name.lower() == b"content-length":
                 self._body_left = int(value)

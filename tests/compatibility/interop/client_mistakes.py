@@ -10,13 +10,8 @@ import signal
 import sys
 from uuid import uuid4
 
-import httpx2
-
-# The client of 0.14.0 imports httpx, which may not be installed.
-httpx2.alias_httpx()
-
-import gossipnode.client  # noqa: E402
-from gossipnode.client import Client, ClientError, Write  # noqa: E402
+import gossipnode.client
+from gossipnode.client import Client, ClientError, Write
 
 
 def describe(mistake):

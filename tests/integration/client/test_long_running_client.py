@@ -219,10 +219,6 @@ def test_watch_reverts_to_backup_data_after_cluster_restore(site: Site) -> None:
 
 PROGRAM = """
 import sys
-import httpx2
-
-# The client of 0.14.0 imports httpx, which may not be installed.
-httpx2.alias_httpx()
 from gossipnode.client import Client, Write
 
 with Client(sys.argv[1]) as node, node.listen("t") as heard:

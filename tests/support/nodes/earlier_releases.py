@@ -20,8 +20,10 @@ EARLIER_RELEASES = {
     # Entries have a checksum. There is no table for the admin's sessions.
     "0.13.0": "9cfdfe9e",
     "0.14.0": "2b139489",
+    # The same format as 0.14.0.
+    "0.15.0": "f908a8d4",
 }
-"""One commit for each format of stored data, by version, from the oldest to the newest."""
+"""A commit for each format of stored data and for the last release, from the oldest on."""
 NEWEST_RELEASE = list(EARLIER_RELEASES)[-1]
 """The only earlier release that must be able to share a cluster with the current code."""
 

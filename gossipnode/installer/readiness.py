@@ -22,7 +22,7 @@ ATTEMPTS: Final = 60
 
 _HOW_TO_CLOSE: Final = f"""\
 Every user of this machine, and every visitor of a proxy on it, can read and write all keys.
-Once every machine runs 0.16.0, close the cluster without interrupting your programs:
+Once every machine runs 0.16.0, close the cluster without locking out your programs:
   1. On one machine, run this for every program of the cluster, including Prometheus:
        gossipnode grant NAME --read PREFIX --write PREFIX
   2. Give each program its token in GOSSIP_TOKEN, and restart it. Copy {TOKENS}

@@ -79,12 +79,13 @@ def test_stop_and_start_return_when_done(host):
 @in_both_layouts
 def test_restart_and_reload_replace_every_process(host):
     for verb in "restart", "reload":
-        before = host.pids()
+        before, began = host.pids(), host.run("date +%s.%6N").strip()
         with host.setting(f"GOSSIP_NODE_NAME='after-{verb}'"):
             host.run(f"systemctl {verb} gossipnode")
         host.assert_serves()
         assert not before.items() & host.pids().items()
         assert f"after-{verb}" in host.run("gossipnode members")
+        assert "Failed with" not in host.run(f"journalctl --unit gossipnode --since @{began}")
 
 
 @in_both_layouts

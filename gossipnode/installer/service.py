@@ -6,6 +6,7 @@ shows the failure. Each process starts it again, so it recovers when they do.
 """
 
 import os
+import signal
 import subprocess
 import time
 from pathlib import Path
@@ -70,6 +71,8 @@ def reload() -> None:
         raise Refusal(f"Port {env['PORT']} is in use. The node keeps its old settings.")
     if subprocess.run(command, env=env, cwd=CHECKOUT, check=False).returncode:  # noqa: S603
         raise Refusal("The node keeps running with its old settings.")
+    # The restart sends this process SIGTERM, and systemd would log its death as a failure.
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
     # The restart takes over the job of `systemctl reload`, which therefore waits for it.
     systemd.run("systemctl", "restart", "--no-block", SERVICE)
 

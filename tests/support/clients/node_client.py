@@ -171,6 +171,8 @@ def dialed(port: int, node_id: str = "test-peer", *, reads: bool = True) -> Iter
         max_size=None,
         open_timeout=DEADLINE,
         max_queue=queue,
+        # A peer that doesn't read would miss the pongs, and close the connection after 40 seconds.
+        ping_interval=20 if reads else None,
         close_timeout=DEADLINE if reads else 0.01,
     ) as connection:
         yield Peer(connection, node_id)

@@ -217,7 +217,7 @@ class InboundStreams:
         if before_us:
             stream.begin_after(before_us)
         self._advance(stream, lambda: stream.take(post.n, messages))
-        while self._held > self._context.config.limits.user_messages_held:
+        while self._held > self._context.config.limits.posts_held:
             fullest = max(self._waiting, key=lambda each: each.held)
             self._advance(fullest, fullest.give_up)
 

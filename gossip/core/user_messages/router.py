@@ -139,7 +139,7 @@ class MessageRouter:
         frame, ready = framed(post), []
         # Allow twice the usual backlog for an empty frame, because its sequence number tells the
         # receiver that earlier frames were dropped.
-        limit = self._context.config.limits.user_messages_behind
+        limit = self._context.config.limits.posts_behind
         room = limit * (1 if post.items else 2) - len(frame)
         for link in links:
             self.note(link, post)

@@ -181,7 +181,7 @@ def test_frames_sent_before_sender_restart_are_dropped() -> None:
 
 
 def test_full_reorder_buffer_is_flushed() -> None:
-    subject = linked(limits=Limits(user_messages_held=250_000))
+    subject = linked(limits=Limits(posts_held=250_000))
     for n in 2, 3:
         assert heard(subject.receive(1, framed(post(n, LONG)))) == []
     assert len(heard(subject.receive(1, framed(post(4, LONG))))) == 4
@@ -386,7 +386,7 @@ def test_unresponsive_peer_does_not_block_senders() -> None:
 
 
 def test_congested_link_drops_forwarded_messages_but_passes_on_last_sequence_number() -> None:
-    subject = linked(limits=Limits(user_messages_behind=250_000))
+    subject = linked(limits=Limits(posts_behind=250_000))
     subject.handle(LinkBlocked(LinkId(1)))
     frames = [*(post(n, LONG) for n in range(1, 6)), post(5, items=())]
     effects = [e for each in frames for e in subject.receive(2, signed(subject, each))]

@@ -6,6 +6,7 @@ import tomllib
 from concurrent.futures import ThreadPoolExecutor
 from hashlib import sha256
 from io import StringIO
+from types import SimpleNamespace
 
 import pytest
 from django.core.management import CommandError, call_command
@@ -22,12 +23,17 @@ __all__ = ["configure"]
 OLD = "# The first.\n" + table("first", 'read = [\n  "a/",\n]') + "\n# The last.\n" + table("z", "")
 
 
+def replace_sleep(monkeypatch, sleep):
+    # Don't patch `time.sleep` itself, because earlier tests' threads still poll their token files.
+    monkeypatch.setattr("gossip.management.commands.gossip.time", SimpleNamespace(sleep=sleep))
+
+
 @pytest.fixture
 def file(tmp_path, configure, monkeypatch):
     file = tmp_path / "tokens.toml"
     file.write_text(OLD)
     configure(tokens_file=file)
-    monkeypatch.setattr("gossip.management.commands.gossip.time.sleep", lambda _: None)
+    replace_sleep(monkeypatch, lambda _: None)
     return file
 
 
@@ -117,6 +123,6 @@ def test_command_returns_only_after_node_has_applied_change(file, monkeypatch, a
             fcntl.flock(directory, fcntl.LOCK_EX | fcntl.LOCK_NB)
         os.close(directory)
 
-    monkeypatch.setattr("gossip.management.commands.gossip.time.sleep", poll_for)
+    replace_sleep(monkeypatch, poll_for)
     token = gossip(*arguments)[0].strip()
     assert node.find(token.encode()) if token else not node.find(b"first")

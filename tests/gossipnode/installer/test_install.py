@@ -3,6 +3,7 @@
 import sys
 from pathlib import Path
 from subprocess import CalledProcessError
+from types import SimpleNamespace
 
 import pytest
 
@@ -77,7 +78,7 @@ def report(monkeypatch, capsys):
     def report(answer, log="", plan=PLAN):
         monkeypatch.setattr(readiness, "ask", lambda *_: answer)
         monkeypatch.setattr(readiness, "probe", lambda url: "" if "node2" in url else "alive")
-        monkeypatch.setattr(readiness.time, "sleep", lambda _: None)
+        monkeypatch.setattr(readiness, "time", SimpleNamespace(sleep=lambda _: None))
         monkeypatch.setattr(systemd, "log", lambda *_: log)
         readiness.report(plan, "")
         return capsys.readouterr().out

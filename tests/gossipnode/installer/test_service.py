@@ -4,6 +4,7 @@ import os
 import pwd
 import socket
 from itertools import count
+from types import SimpleNamespace
 
 import pytest
 
@@ -20,8 +21,8 @@ def wait(monkeypatch):
     def wait(answers, worker=ACTIVE, units=(*SPLIT, REDIS), output="The last words of {}".format):
         """Wait with a clock that gains a second at each look, and return the unused answers."""
         answers, clock = iter(answers), count()
-        monkeypatch.setattr(service.time, "monotonic", lambda: next(clock))
-        monkeypatch.setattr(service.time, "sleep", lambda _: None)
+        time = SimpleNamespace(monotonic=lambda: next(clock), sleep=lambda _: None)
+        monkeypatch.setattr(service, "time", time)
         monkeypatch.setattr(readiness, "ask", lambda *_: next(answers, ""))
         monkeypatch.setattr(node_env, "read", dict)
         monkeypatch.setattr(systemd, "enabled", lambda: list(units))

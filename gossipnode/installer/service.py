@@ -71,7 +71,8 @@ def reload() -> None:
         raise Refusal(f"Port {env['PORT']} is in use. The node keeps its old settings.")
     if subprocess.run(command, env=env, cwd=CHECKOUT, check=False).returncode:  # noqa: S603
         raise Refusal("The node keeps running with its old settings.")
-    # The restart sends this process SIGTERM, and systemd would log its death as a failure.
+    # Ignore the SIGTERM that the restart sends to this process. If the signal killed the process,
+    # systemd would log the reload as a failure.
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     # The restart takes over the job of `systemctl reload`, which therefore waits for it.
     systemd.run("systemctl", "restart", "--no-block", SERVICE)

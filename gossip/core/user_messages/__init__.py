@@ -1,10 +1,10 @@
 """Application messages, which are sent to one member or broadcast to all of them.
 
 Messages are delivered at most once and in order, and are never stored. They travel in `Post`
-frames, after which public statistics and limits such as `postsSent` are named. The frames from one
-sender to one destination form a *stream*, and have consecutive sequence numbers. Broadcasts are a
-separate stream. Lost frames aren't retransmitted. Instead, the receiver reports a *gap* to its
-listeners.
+frames, so their statistics and limits have names such as `postsSent` and `posts_held`. The frames
+from one sender to one destination form a *stream*, and have consecutive sequence numbers.
+Broadcasts are a separate stream. Lost frames aren't retransmitted. Instead, the receiver reports a
+*gap* to its listeners.
 
 To let receivers detect the loss of its last frames, the sender follows them with a *trailer*: an
 empty frame that repeats the last sequence number.

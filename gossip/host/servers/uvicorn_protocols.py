@@ -1,10 +1,10 @@
 """Subclasses of uvicorn's protocols that add limits for which uvicorn has no options.
 
 uvicorn parses requests quickly with httptools, but passes that parser every byte that arrives. As a
-result, pipelined requests pile up, and its limit on a request's *head* (its request line and
-headers) is loose. `HttpProtocol` feeds the parser one head, line or body at a time, counts the
-bytes, and holds back the next request until the previous one has been answered. The parser alone
-decides what is valid and where a request ends.
+result, pipelined requests pile up, and uvicorn checks the size of a request's *head* (its request
+line and headers) only after parsing. `HttpProtocol` feeds the parser one head, line or body at a
+time, counts the bytes, and holds back the next request until the previous one has been answered.
+The parser alone decides what is valid and where a request ends.
 
 These classes override only methods of asyncio's protocols and callbacks of httptools.
 """

@@ -1,12 +1,13 @@
 """`GET /gossip/state`."""
 
 import httpx2
+import msgspec
 
 from gossip.api.handler import ApiHandler
 from gossip.core.replica.entries import Entry
 from gossip.runtime.interfaces import STEP
 from tests.support.fakes.asgi import ask, scope
-from tests.support.fakes.fake_node import FakeNode
+from tests.support.fakes.fake_node import ME, FakeNode
 
 
 async def test_the_state_lists_entries_and_tombstones_with_their_versions(
@@ -34,6 +35,17 @@ async def test_an_expired_key_is_listed_without_its_value(
         "timestamp": 7,
         "expiresAt": 2**53 - 1,
     }
+
+
+async def test_existing_key_keeps_value_if_it_expires_during_response(
+    client: httpx2.AsyncClient, fake: FakeNode
+) -> None:
+    expiry = 2**53 - 1
+    fake.hold(Entry("deleted", 7, None), Entry("expiring", 7, b"1", expiry))
+    # The view asks for the node's time after it has read the keys.
+    fake.set_overview(me=msgspec.structs.replace(ME, last_seen=expiry))
+    data = (await client.get("/gossip/state?existing=true")).json()["state"]["data"]
+    assert data == {"expiring": {"value": 1, "version": 7, "timestamp": 7, "expiresAt": expiry}}
 
 
 async def test_last_updated_of_empty_node_is_start_time(

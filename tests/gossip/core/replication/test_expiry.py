@@ -213,3 +213,18 @@ def test_rewriting_expiring_key_does_not_leak_memory() -> None:
         assert renew(5_000) < few + 300_000
     finally:
         tracemalloc.stop()
+
+
+@pytest.mark.slow
+def test_expiry_time_adds_documented_amount_of_memory() -> None:
+    def bytes_per_key(lifetime: int | None) -> float:
+        subject, keys = Subject(), 2_000
+        tracemalloc.start()
+        try:
+            for number in range(keys):
+                subject.commit(subject.begin(f"k{number}", b"1", lifetime=lifetime)[0])
+            return tracemalloc.get_traced_memory()[0] / keys
+        finally:
+            tracemalloc.stop()
+
+    assert bytes_per_key(HOUR) - bytes_per_key(None) == pytest.approx(250, abs=50)

@@ -13,17 +13,18 @@ import argparse
 import asyncio
 import signal
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import AsyncExitStack, ExitStack
 from functools import partial
 from itertools import count, pairwise
+from math import inf
 from pathlib import Path
 from statistics import median
 
 from gossip.core.machine.links import SETTLED_AGE
 from tests.benchmarks import many, three_nodes
 from tests.benchmarks.case import Unit
-from tests.benchmarks.contenders import watched
+from tests.benchmarks.contenders import Gossipnode, watched
 from tests.benchmarks.nodes import REST, cluster, cpu
 from tests.benchmarks.three_nodes import Cost
 from tests.support.nodes.cluster import Cluster
@@ -34,6 +35,8 @@ SECONDS = 20
 
 Pair = tuple[Cluster, Cluster]
 """The cluster of the other checkout, followed by the cluster of this checkout."""
+Failure = Callable[[Gossipnode], Coroutine[None, None, Cost]]
+"""Makes nodes fail, measures until the others notice, and restarts the nodes."""
 
 
 def compare(other: Path, keys: int, rounds: int) -> None:
@@ -75,7 +78,7 @@ def compare_spreading(other: Path, size: int, rounds: int) -> None:
     ):
         pair, turns = (theirs, ours), count()
         _header(other)
-        _compare_members(pair)
+        _compare_members(pair, rounds)
         memory = _share(Unit.MEGABYTES, [three_nodes.memory(nodes) for nodes in pair])
         print(f"| memory of an idle node | {memory} | |", flush=True)
         stack = AsyncExitStack()
@@ -85,50 +88,57 @@ def compare_spreading(other: Path, size: int, rounds: int) -> None:
         def write(nodes: Cluster, writes: int = 1) -> Cost:
             return runner.run(many.write(watchers[nodes], next(turns), writes))
 
-        def freeze(nodes: Cluster) -> Cost:
-            cost = runner.run(many.fail_last(watchers[nodes], signal.SIGSTOP))
-            # The restart of the frozen node can make the others extend their timeouts.
-            runner.run(asyncio.sleep(REST))
+        restarted = dict.fromkeys(pair, -inf)
+
+        def rest(nodes: Cluster, seconds: float) -> None:
+            runner.run(asyncio.sleep(max(0, restarted[nodes] + seconds - time.monotonic())))
+
+        def fail(pause: float, failure: Failure, nodes: Cluster) -> Cost:
+            rest(nodes, pause)
+            cost = runner.run(failure(watchers[nodes]))
+            restarted[nodes] = time.monotonic()
             return cost
 
-        def kill(nodes: Cluster) -> Cost:
-            # A node waits longer to reconnect if the connection that it lost was new.
-            runner.run(asyncio.sleep(SETTLED_AGE))
-            return runner.run(many.fail_last(watchers[nodes], signal.SIGKILL))
-
+        # The restart of a frozen node can make the others extend their timeouts.
+        freeze = partial(fail, REST, partial(many.fail_last, how=signal.SIGSTOP))
         _row("all suspect a frozen node", Unit.SECONDS, pair, freeze, rounds)
-        # This time includes a random delay before reconnecting, so it needs many samples.
+        for nodes in pair:
+            rest(nodes, REST)
+        # A node waits longer to reconnect if the connection that it lost was new. The time to
+        # notice a crash also includes a random delay before reconnecting, so it needs many samples.
+        kill = partial(fail, SETTLED_AGE, partial(many.fail_last, how=signal.SIGKILL))
         _row("all suspect a killed node", Unit.MILLISECONDS, pair, kill, 4 * rounds)
         _row("a write is on all", Unit.MILLISECONDS, pair, write, 10 * rounds)
         in_a_row = partial(write, writes=many.IN_A_ROW)
         _row(f"{many.IN_A_ROW} writes in a row", Unit.SECONDS, pair, in_a_row, rounds)
+        crash = partial(fail, SETTLED_AGE, partial(many.crash, count=max(1, size // 10)))
+        _row("all suspect a crashed tenth", Unit.MILLISECONDS, pair, crash, 4 * rounds)
         lost = " → ".join(str(watchers[nodes].lost) for nodes in pair)
         print(f"| running members listed as lost | {lost} | |")
 
-        def crash(nodes: Cluster) -> Cost:
-            time.sleep(3)
-            return runner.run(many.crash(watchers[nodes], max(1, size // 10)))
 
-        _row("all suspect a crashed tenth", Unit.MILLISECONDS, pair, crash, min(3, size - 1))
-
-
-def _compare_members(pair: Pair) -> None:
+def _compare_members(pair: Pair, rounds: int) -> None:
     """Measure a node's CPU time per idle second, and the additional time for a tag change."""
+    values = count()
 
     def spent(*, changing: bool) -> list[float]:
         before, began = [sum(map(cpu, nodes)) for nodes in pair], time.monotonic()
         for turn in range(2 * SECONDS):
             if changing:
                 clients = pair[turn % 2].clients
-                client = clients[turn // 2 % len(clients)]
-                assert client.request("PUT", "/gossip/tags/turn", b'"%d"' % turn).status < 300
+                client, value = clients[turn // 2 % len(clients)], b'"%d"' % next(values)
+                assert client.request("PUT", "/gossip/tags/turn", value).status < 300
             time.sleep(max(0, began + (turn + 1) / 2 - time.monotonic()))
         used = zip(pair, before, strict=True)
         return [(sum(map(cpu, nodes)) - then) / len(nodes) / SECONDS for nodes, then in used]
 
-    idle = spent(changing=False)
-    change = [both - rest for both, rest in zip(spent(changing=True), idle, strict=True)]
-    for what, costs in ("an idle second", idle), ("a change of a member", change):
+    idle, change = [], []
+    for _ in range(rounds):
+        idle.append(spent(changing=False))
+        busy = spent(changing=True)
+        change.append([both - rest for both, rest in zip(busy, idle[-1], strict=True)])
+    for what, samples in ("an idle second", idle), ("a change of a member", change):
+        costs = [median(each) for each in zip(*samples, strict=True)]
         print(f"| {what}, at each node | | {_share(Unit.MILLISECONDS, costs)} |", flush=True)
 
 

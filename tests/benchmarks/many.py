@@ -308,22 +308,26 @@ async def fail_last(ours: Gossipnode, how: signal.Signals) -> Cost:
 async def crash(ours: Gossipnode, count: int) -> Cost:
     """Kill `count` nodes together, and measure until all other nodes suspect all of them.
 
-    The killed nodes are removed from the cluster.
+    The nodes are restarted afterwards, so that the cluster keeps its size.
     """
-    nodes = ours.cluster.nodes
-    ids = [each.client.node_id() for each in nodes[-count:]]
+    nodes, victims = ours.cluster.nodes[:-count], ours.cluster.nodes[-count:]
+    ids = [each.client.node_id() for each in victims]
     ours.stopped.update(ids)
     ours.reports.clear()
-    victims = [nodes.pop() for _ in ids]
     before, began = sum(map(cpu, nodes)), time.perf_counter()
     # Send the signals directly. `NodeProcess.kill` waits for each process to exit, which is slow
     # when the cores are busy.
     for each in victims:
         os.kill(each.pid, signal.SIGKILL)
     heard = [await ours.reported("noticed", each, range(len(nodes))) for each in ids]
-    for each in victims:
-        each.wait_ended()
-    return Cost(max(heard) - began, sum(map(cpu, nodes)) - before)
+    cost = Cost(max(heard) - began, sum(map(cpu, nodes)) - before)
+    for index, each in enumerate(victims, len(nodes)):
+        await asyncio.to_thread(each.kill)
+        await asyncio.to_thread(each.bring_up)
+        await ours.watch(index)
+    await ours.wait_whole()
+    ours.stopped.difference_update(ids)
+    return cost
 
 
 TITLE = "Clusters of 5 to 150 nodes"

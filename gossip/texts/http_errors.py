@@ -75,7 +75,7 @@ REASONS: Final = {
     "unauthenticated": Reason([401], is_default=True, hint=(
         "Send one of the node's tokens in the header `Authorization: Bearer TOKEN`. For the"
         " gossipnode command and the Python client, set GOSSIP_TOKEN. If you already sent a token,"
-        " check that it is correct."
+        " it may be mistyped, revoked, or not yet copied to this node."
     )),
     "forbidden": Reason([403], is_default=True, hint=(
         "The node's access rules don't allow this request. Ask its operator for access."

@@ -137,7 +137,8 @@ def _check_settings(
     """Raise `Refusal` if an existing `node.env` doesn't fit the arguments or the machine."""
     for name, value in _addresses(given).items():
         if value and value != "".join(settings.get(name, "").split()):
-            raise Refusal(f"{SETTINGS} has another ADDRESS or PEERS. Edit it, and leave them out.")
+            advice = "Edit that file, and run `make install` without ADDRESS and PEERS."
+            raise Refusal(f"{SETTINGS} already has a different {name}. {advice}")
     has_keys = given.keys or machine.read(KEYS)
     if settings.get("GOSSIP_CLUSTER_KEYS_FILE") == str(KEYS) and not has_keys:
         raise Refusal(f"{KEYS} is missing. Run: make install KEYS=file")

@@ -106,7 +106,7 @@ def explain_failure(url: str, cause: str) -> str:
     found = (advice for pattern, advice in _ADVICE.items() if re.search(pattern, cause))
     advice = next(found, "Check the URL and the peer's log.")
     if cause == "connection refused" and not addresses.names_loopback(url):
-        advice = "Start the peer with HOST set, because by default it listens only on 127.0.0.1."
+        advice = "Start the peer. If it is running, set its HOST, whose default is 127.0.0.1."
     return f"Can't join {url} ({cause.removesuffix('.')}). {advice}"
 
 

@@ -80,6 +80,17 @@ def test_service_needs_one_grant_and_loses_access_after_revoke(node):
     assert node.request(f"{LOCAL}/gossip/data/shop/{node.layout}", token=token).status == 401
 
 
+def test_grant_and_revoke_change_only_file_that_caller_names(node):
+    before = node.run(f"cat {TOKENS}")
+    node.run("""
+        export GOSSIP_TOKENS_FILE=$(mktemp)
+        gossipnode grant first --read flags/; gossipnode grant second --read flags/
+        gossipnode revoke first
+        [ "$(grep -c -e first -e second "$GOSSIP_TOKENS_FILE")" = 1 ]
+    """)
+    assert node.run(f"cat {TOKENS}") == before
+
+
 def test_cluster_token_needs_one_grant_and_one_copy_per_machine(cluster, node):
     token = node.grant(f"everywhere-{node.layout} --read secret")
     others = [host for host in cluster if host is not node]

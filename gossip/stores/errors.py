@@ -64,6 +64,8 @@ def diagnosis(alias: str, problem: object) -> str:
         advice = "Check that PostgreSQL is running at that address."
         if "password" in cause or "does not exist" in cause:
             advice = "Correct DATABASE_URL or DATABASES."
+        elif "certificate" in cause:
+            advice = "Check the server's certificate, and the host and sslrootcert in DATABASE_URL."
     return f"{cause.rstrip('.')}. {advice}" if advice else cause
 
 

@@ -66,6 +66,10 @@ def test_error_ends_with_advice_for_code(empty, code, ending):
     ("cause", "expected"),
     [
         ("Connection refused", "connection refused. Check that PostgreSQL is running"),
+        (
+            "SSL error: certificate verify failed",
+            "SSL error: certificate verify failed. Check the server's certificate",
+        ),
         ("FATAL:  wrong password", "wrong password. Correct DATABASE_URL"),
         ('FATAL:  role "me" does not exist', 'role "me" does not exist. Correct DATABASE_URL'),
     ],

@@ -31,7 +31,7 @@ def install(machine: Machine, plan: Plan) -> None:
         _write_units(machine, plan)
         _start(plan)
     except CalledProcessError as error:
-        log = systemd.log("gossipnode*", started, "--lines=20")
+        log = systemd.log("gossipnode*", started, last=20)
         command = " ".join(error.cmd)
         advice = f"`{command}` failed, so the node may be down. Fix the error, and run this again."
         raise Refusal(f"{advice}\n{log}".strip()) from None

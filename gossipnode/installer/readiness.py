@@ -80,7 +80,7 @@ def report(plan: Plan, since: str) -> None:
         if result:
             print(f"{_HOW_TO_CLOSE}\n{result}" if plan.is_open else result)
             return
-    log = systemd.log("gossipnode*", since, "--lines=20")
+    log = systemd.log("gossipnode*", since, last=20)
     raise Refusal(f"The node isn't ready. See `journalctl -u 'gossipnode*'`. {answer}\n{log}")
 
 

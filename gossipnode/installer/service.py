@@ -56,7 +56,7 @@ def _is_down(unit: str) -> bool:
 
 def _last_output(unit: str) -> str:
     invocation = systemd.show(unit, "InvocationID")["InvocationID"]
-    return systemd.log(unit, "--lines=4", f"_SYSTEMD_INVOCATION_ID={invocation}").strip()
+    return systemd.log(unit, f"_SYSTEMD_INVOCATION_ID={invocation}", last=4)
 
 
 def reload() -> None:

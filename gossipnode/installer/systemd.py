@@ -74,8 +74,9 @@ def with_defaults(unit: str, given: Mapping[str, str]) -> dict[str, str]:
     return dict(given) | {name: given.get(name) or value for name, value in defaults.items()}
 
 
-def log(unit: str, *options: str) -> str:
-    """Return what the processes of the units that match a pattern have printed."""
+def log(unit: str, match: str, last: int = 0) -> str:
+    """Return what the processes of the units that match a pattern have printed, or its end."""
     output("journalctl", "--sync")
-    only_processes = "_TRANSPORT=stdout"
-    return output("journalctl", "--quiet", "--output=cat", "--unit", unit, *options, only_processes)
+    text = output("journalctl", "-q", "--output=cat", "--unit", unit, match, "_TRANSPORT=stdout")
+    # With `--since`, the option `--lines` of systemd 252 returns the first lines.
+    return "\n".join(text.splitlines()[-last:])

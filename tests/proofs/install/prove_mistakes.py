@@ -68,6 +68,14 @@ def test_redis_starts_without_locale_and_without_notifying_systemd(loners):
 
 
 @in_both_layouts
+def test_failed_start_of_upgraded_node_shows_cause(host):
+    host.run("echo '{\"nodeId\": \"old\"}' > /root/node_state.json")
+    with host.setting("NODE_STATE_FILE='/root/node_state.json'"):
+        assert "node_state.json cannot be read" in host.run("make install", 2)
+    assert host.run("make install").endswith(READY)
+
+
+@in_both_layouts
 def test_advice_for_data_on_other_disk_works(host):
     host.run(f"systemctl stop gossipnode; mv {DATA} /srv/node")
     with host.setting("GOSSIP_DATA_DIR='/srv/node'"):

@@ -286,7 +286,9 @@ class LegacyNodes:
         self.introduce(link, record, new)
         self.states.joined(record.node_id, new=new, empty=empty)
         if announced is not None and endpoint is None:
-            why = f"it announces {announced} from another machine; set its GOSSIP_PUBLIC_URL"
+            # Don't advise changing the legacy node, because a restart would erase its data.
+            advice = "add its real address to this node's GOSSIP_BOOTSTRAP_PEERS"
+            why = f"it announces {announced} from another machine; {advice}"
             self.states.unreadable(record.node_id, why)
 
     def tick(self) -> None:

@@ -192,7 +192,7 @@ def test_remote_legacy_node_announcing_localhost_is_reported_in_health_and_log()
         subject.legacy(1, "p", gossipEndpoint=LOCALHOST)
     )
     [reason] = _reasons(subject)
-    assert f"it announces {LOCALHOST} from another machine; set its GOSSIP_PUBLIC_URL" in reason
+    assert f"it announces {LOCALHOST} from another machine; add its real address" in reason
     assert notices(subject.legacy(2, "p", gossipEndpoint=LOCALHOST)) == []
 
 

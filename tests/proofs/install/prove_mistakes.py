@@ -69,7 +69,7 @@ def test_redis_starts_without_locale_and_without_notifying_systemd(loners):
 
 @in_both_layouts
 def test_failed_start_of_upgraded_node_shows_cause(host):
-    host.run("echo '{\"nodeId\": \"old\"}' > /root/node_state.json")
+    host.run('echo \'{"nodeId": "old"}\' > /root/node_state.json')
     # Make the old node log many lines when it stops. The installer's reload ends that.
     host.drop_in("gossipnode", "ExecStopPost=seq 30")
     host.run("rm -r /etc/systemd/system/gossipnode.service.d")

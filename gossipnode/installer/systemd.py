@@ -78,5 +78,7 @@ def log(unit: str, match: str, last: int = 0) -> str:
     """Return what the processes of the units that match a pattern have printed, or its end."""
     output("journalctl", "--sync")
     text = output("journalctl", "-q", "--output=cat", "--unit", unit, match, "_TRANSPORT=stdout")
-    # With `--since`, the option `--lines` of systemd 252 returns the first lines.
-    return "\n".join(text.splitlines()[-last:])
+    # Leave out our own requests, which would fill the end of Daphne's access log.
+    lines = [line for line in text.splitlines() if not re.search('"GET /(readyz|healthz)"', line)]
+    # With `--since`, the option `--lines` of systemd 252 would return the first lines.
+    return "\n".join(lines[-last:])

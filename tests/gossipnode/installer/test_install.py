@@ -25,7 +25,7 @@ def failing(monkeypatch):
     for step in "_check_with_node", "_write_configuration", "_prepare_code", "_write_units":
         monkeypatch.setattr(install, step, lambda *_, step=step: calls.append(step))
     monkeypatch.setattr(install.os, "umask", lambda _: None)
-    monkeypatch.setattr(systemd, "log", lambda *_: "GOSSIP_INTERVAL=2s is invalid\n")
+    monkeypatch.setattr(systemd, "log", lambda *_, last=0: "GOSSIP_INTERVAL=2s is invalid\n")
 
     def failing(word, message, plan=PLAN):
         def run(*command):
@@ -79,7 +79,7 @@ def report(monkeypatch, capsys):
         monkeypatch.setattr(readiness, "ask", lambda *_: answer)
         monkeypatch.setattr(readiness, "probe", lambda url: "" if "node2" in url else "alive")
         monkeypatch.setattr(readiness, "time", SimpleNamespace(sleep=lambda _: None))
-        monkeypatch.setattr(systemd, "log", lambda *_: log)
+        monkeypatch.setattr(systemd, "log", lambda *_, last=0: log)
         readiness.report(plan, "")
         return capsys.readouterr().out
 

@@ -65,7 +65,7 @@ def diagnosis(alias: str, problem: object) -> str:
         if "password" in cause or "does not exist" in cause:
             advice = "Correct DATABASE_URL or DATABASES."
         elif "certificate" in cause:
-            advice = "Check the server's certificate, and the host and sslrootcert in DATABASE_URL."
+            advice = "Check the certificates, and the host and SSL options in DATABASE_URL."
     return f"{cause.rstrip('.')}. {advice}" if advice else cause
 
 

@@ -138,7 +138,7 @@ def _check_settings(
     for name, value in _addresses(given).items():
         if value and value != "".join(settings.get(name, "").split()):
             advice = "Edit that file, and run `make install` without ADDRESS and PEERS."
-            raise Refusal(f"{SETTINGS} already has a different {name}. {advice}")
+            raise Refusal(f"{name} in {SETTINGS} doesn't match your arguments. {advice}")
     has_keys = given.keys or machine.read(KEYS)
     if settings.get("GOSSIP_CLUSTER_KEYS_FILE") == str(KEYS) and not has_keys:
         raise Refusal(f"{KEYS} is missing. Run: make install KEYS=file")

@@ -72,8 +72,9 @@ def report(plan: Plan, since: str) -> None:
         log = systemd.log("gossipnode*", since)
         if others := set(re.findall(r"Can't join (\S+) .*Give both nodes the same key", log)):
             raise Refusal(
-                f"This node and {' '.join(sorted(others))} have different cluster keys. On the"
-                f" machine with the wrong key, delete {KEYS}, and run: make install KEYS=file"
+                f"This node and {' '.join(sorted(others))} have different cluster keys or names."
+                " Check GOSSIP_CLUSTER on both. If it is the same, then on the machine with the"
+                f" wrong key, delete {KEYS}, and run: make install KEYS=file"
             )
         if not any(map(systemd.has_port, plan.units)):
             result = "The workers are running, but this machine has no web process."

@@ -68,7 +68,7 @@ def test_error_ends_with_advice_for_code(empty, code, ending):
         ("Connection refused", "connection refused. Check that PostgreSQL is running"),
         (
             "SSL error: certificate verify failed",
-            "SSL error: certificate verify failed. Check the server's certificate",
+            "SSL error: certificate verify failed. Check the certificates",
         ),
         ("FATAL:  wrong password", "wrong password. Correct DATABASE_URL"),
         ('FATAL:  role "me" does not exist', 'role "me" does not exist. Correct DATABASE_URL'),

@@ -89,8 +89,8 @@ def test_tilde_is_home_of_user_who_ran_sudo():
 @pytest.mark.parametrize(
     ("machine", "environ", "message"),
     [
-        (configured(), FIRST | {"ADDRESS": "10.0.0.2"}, "different GOSSIP_PUBLIC_URL"),
-        (configured(), {"PEERS": "node3"}, "different GOSSIP_BOOTSTRAP_PEERS"),
+        (configured(), FIRST | {"ADDRESS": "10.0.0.2"}, "GOSSIP_PUBLIC_URL in .* doesn't match"),
+        (configured(), {"PEERS": "node3"}, "GOSSIP_BOOTSTRAP_PEERS in .* doesn't match"),
         (configured(files={KEYS: None}), {}, "cluster.keys is missing"),
         (configured("GOSSIP_REGION=eu # rack 4\n"), {}, "Write line 6"),
         (configured("GOSSIP_TLS_CERT_FILE=/etc/a.pem\n"), {}, "Add LAYOUT=single"),

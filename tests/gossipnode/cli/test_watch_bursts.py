@@ -2,6 +2,9 @@
 
 import itertools
 import queue
+import signal
+import sys
+import threading
 from collections.abc import Iterator
 from operator import itemgetter
 
@@ -10,6 +13,7 @@ import pytest
 from gossipnode.cli import watch
 from gossipnode.cli.watch import Debouncer
 from gossipnode.client import Refused
+from tests.support.waiting import DEADLINE, eventually
 
 
 def test_debouncer_yields_last_change_per_key_before_raising_error() -> None:
@@ -38,6 +42,23 @@ def test_debouncer_flushes_during_continuous_changes() -> None:
     changes = itertools.takewhile(lambda _: not seen, itertools.repeat("a"))
     seen.append(next(Debouncer(str, 0.05).of(changes)))
     assert seen == [["a"]]
+
+
+@pytest.mark.slow
+def test_idle_debouncer_runs_handler_of_signal_that_did_not_interrupt_wait() -> None:
+    handled, caller = threading.Event(), threading.get_ident()
+
+    def changes() -> Iterator[str]:
+        eventually(lambda: sys._current_frames()[caller].f_back.f_code.co_name == "_next")
+        # A signal for this thread doesn't wake the caller, like one that came just before its wait.
+        signal.pthread_kill(threading.get_ident(), signal.SIGUSR1)
+        yield "handled" if handled.wait(DEADLINE) else "missed"
+
+    previous = signal.signal(signal.SIGUSR1, lambda *_: handled.set())
+    try:
+        assert next(Debouncer(str, 0.01).of(changes())) == ["handled"]
+    finally:
+        signal.signal(signal.SIGUSR1, previous)
 
 
 def test_debouncer_flushes_at_item_limit(monkeypatch: pytest.MonkeyPatch) -> None:

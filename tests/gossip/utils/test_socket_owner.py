@@ -18,6 +18,8 @@ def connection(interface=b""):
     with socket.create_server(("127.0.0.1", 0)) as server, socket.socket() as client:
         if interface:
             client.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface)
+        # Without `bind`, the client could share its port with a connection of another test.
+        client.bind(("127.0.0.1", 0))
         client.connect(server.getsockname())
         accepted, address = server.accept()
         with accepted:

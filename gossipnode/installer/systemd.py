@@ -75,7 +75,10 @@ def with_defaults(unit: str, given: Mapping[str, str]) -> dict[str, str]:
 
 
 def log(unit: str, match: str, last: int = 0) -> str:
-    """Return what the processes of the units that match a pattern have printed, or its end."""
+    """Return what the processes of the units that match a pattern have printed.
+
+    `match` is one more argument for journalctl. With `last`, return only that many final lines.
+    """
     output("journalctl", "--sync")
     text = output("journalctl", "-q", "--output=cat", "--unit", unit, match, "_TRANSPORT=stdout")
     # Leave out our own requests, which would fill the end of Daphne's access log.

@@ -70,7 +70,8 @@ def test_redis_starts_without_locale_and_without_notifying_systemd(loners):
 @in_both_layouts
 def test_failed_start_of_upgraded_node_shows_cause(host):
     host.run('echo \'{"nodeId": "old"}\' > /root/node_state.json')
-    # Make the old node log many lines when it stops. The installer's reload ends that.
+    # Make the old node log many lines when it stops. systemd keeps using the deleted drop-in
+    # until the installer runs `daemon-reload`, so the new node doesn't log those lines.
     host.drop_in("gossipnode", "ExecStopPost=seq 30")
     host.run("rm -r /etc/systemd/system/gossipnode.service.d")
     with host.setting("NODE_STATE_FILE='/root/node_state.json'"):
